@@ -61,6 +61,10 @@ pub(crate) struct OwnershipFile {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
+    /// The checksum of the date and the entries, which `verdict import sanctions` writes. It tells a
+    /// publisher's edition from an edited list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<String>,
     /// The time from which the list is stale: after that day, or else after the list's last change. A
     /// sanctions list has 30 days if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,8 +79,16 @@ pub(crate) struct OwnershipFile {
 
 impl Ownership {
     /// The keys of the file beside an object.
-    pub const FILE_KEYS: [&'static str; 7] =
-        ["owner", "purpose", "review_by", "published", "max_age", "shrinks_to", "managed_by"];
+    pub const FILE_KEYS: [&'static str; 8] = [
+        "owner",
+        "purpose",
+        "review_by",
+        "published",
+        "checksum",
+        "max_age",
+        "shrinks_to",
+        "managed_by",
+    ];
 
     /// The keys, in the order in which files have them.
     pub const KEYS: [&'static str; 3] = ["owner", "purpose", "review_by"];

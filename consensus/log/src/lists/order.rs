@@ -67,6 +67,30 @@ pub(crate) fn is_outdated(
         && !import.after.as_ref().is_some_and(is_same_edition)
 }
 
+/// Returns whether a list is as an import wrote it, and follows the stored edition.
+#[must_use]
+pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
+    let Ok(present) = stored.list() else { return false };
+    let Some(checksum) = &wanted.checksum else { return false };
+    if wanted.checksum == present.checksum || *checksum != wanted.compute_checksum() {
+        return false;
+    }
+    if wanted.published != present.published {
+        return wanted.published > present.published;
+    }
+
+    // Of two editions of one day, the older is the one that the list has had already.
+    let newest = Version::from(stored);
+    let is_same_edition = |version: &Version| {
+        let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
+        let earlier = text.and_then(|text| ListDefinition::read(&text).ok());
+        earlier.is_some_and(|earlier| earlier.checksum == wanted.checksum)
+    };
+    let changes: Vec<_> =
+        catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref).collect();
+    !choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+}
+
 /// Returns a list's last import and the changes before it, newest first. They end where a person went back.
 fn list_changes_to_last_import<'a>(
     catalogue: &'a Catalogue,

@@ -6,8 +6,8 @@ use verdict_config::ObjectKind::{
     Table,
 };
 use verdict_config::definition::{
-    ChangeDraft, DraftApproval, DraftedChange, RolloutAction, RolloutPhase, RolloutState,
-    Transition,
+    ChangeDraft, DraftApproval, DraftedChange, ListDefinition, RolloutAction, RolloutPhase,
+    RolloutState, Transition,
 };
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
@@ -283,9 +283,41 @@ fn only_a_newer_edition_of_a_publisher_delists_without_an_approval() {
         ("edition-1", "an import", "2026-02-02", false),
         ("edition-1", "older edition: it was right", "2026-02-01", true),
         ("new", "an edit", "2026-02-02", true),
+        ("new", "an edit", "2026-02-03", true),
     ] {
         let set = ChangeSet::new(request_id, why, vec![edition(published, "new")]);
         assert_eq!(is_refused(&catalogue, &set), expected, "{why} {published}");
+    }
+}
+
+#[test]
+fn a_file_delists_without_an_approval_only_as_an_import_wrote_it() {
+    let entry = |name: &&str| json!({ "value": name, "qualifiers": { "id": name } });
+    let entries = |names: &[&str]| names.iter().map(entry).collect::<Json>();
+    let import = |published: &str, names: &[&str]| {
+        let file = json!({ "entries": entries(names), "published": published });
+        let list: ListDefinition = serde_json::from_value(file.clone()).unwrap();
+        merge(file, &json!({ "checksum": list.compute_checksum() }))
+    };
+    let edit = |file: &Json, fields: Json| merge(file.clone(), &fields);
+
+    let morning = import("2026-02-02", &["ann", "bo"]);
+    let noon = import("2026-02-02", &["ann", "bo", "cy"]);
+    let evening = import("2026-02-02", &["bo", "cy", "di"]);
+    let first = after(&shop(), vec![put(List, "cards", &morning)]);
+    let catalogue = guard(&after(&first, vec![put(List, "cards", &noon)]), "rule_set");
+
+    for (file, expected) in [
+        (import("2026-02-03", &["bo"]), false),
+        (edit(&noon, json!({ "entries": entries(&["ann", "bo", "cy", "di"]) })), false),
+        (edit(&noon, json!({ "entries": entries(&["bo"]), "published": "2026-02-03" })), true),
+        (edit(&noon, json!({ "max_age": "300d" })), true),
+        (edit(&evening, json!({ "entries": entries(&["bo", "di"]) })), true),
+        (edit(&morning, json!({ "published": "2026-02-03" })), true),
+        (morning, true),
+        (evening, false),
+    ] {
+        assert_eq!(waits(&catalogue, &put(List, "cards", &file)), expected, "{file}");
     }
 }
 

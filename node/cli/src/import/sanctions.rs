@@ -207,13 +207,15 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     }
     let update = |before: &ListDefinition| {
         dismissals::link(&mut entries, before, &reading.documents);
-        let list = ListDefinition {
+        let mut list = ListDefinition {
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
             published: arguments.published.or(dates.iter().filter_map(FileTime::date).min()),
             max_age: arguments.max_age.or(before.max_age),
             entries: entries.into(),
             ..before.clone()
         };
+        // Without the checksum, an approval policy judges the entries that the change removes.
+        list.checksum = (!arguments.allow_older).then(|| list.compute_checksum());
         check(arguments, &list, before).map(|()| list)
     };
     let (before, list);

@@ -114,7 +114,7 @@ impl FolderObject<'_> {
 /// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
 fn copy_facts(from: &Json, to: &mut Json) {
     let Some(fields) = to.as_object_mut() else { return };
-    for field in ["entries", "published", "shrinks_to"] {
+    for field in ["entries", "published", "checksum", "shrinks_to"] {
         match from.get(field) {
             Some(value) => fields.insert(field.to_owned(), value.clone()),
             None => fields.shift_remove(field),

@@ -49,6 +49,10 @@ pub struct ListDefinition {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
+    /// The checksum of the date and the entries, which `verdict import sanctions` writes. It tells a
+    /// publisher's edition from an edited list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<String>,
     /// The time from which the list is stale: after that day, or else after the list's last change. A
     /// sanctions list has 30 days if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -15,6 +15,7 @@ use verdict_config::{FromText, ObjectId, ObjectKind, TimestampMs};
 use super::{Place, find_used};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::{Change, Op};
+use crate::lists::is_new_edition;
 
 /// The directions in which a change moves a list.
 #[derive(Default)]
@@ -34,7 +35,7 @@ pub(super) fn find_weakened(catalogue: &Catalogue, change: &Change, is_import: b
         return Vec::new();
     }
 
-    let movement = find_movement(list, change, is_import, catalogue.at()).unwrap_or_default();
+    let movement = find_movement(catalogue, list, change, is_import).unwrap_or_default();
     let weakened = readers.into_iter().filter(|(_, strictness)| {
         (strictness.raises && movement.shrinks) || (strictness.lowers && movement.grows)
     });
@@ -108,11 +109,12 @@ fn find_strictness(
 
 /// Returns `None` for a publisher's newer edition, and for a change that is invalid.
 fn find_movement(
+    catalogue: &Catalogue,
     list: &Object,
     change: &Change,
     is_import: bool,
-    now: TimestampMs,
 ) -> Option<Movement> {
+    let now = catalogue.at();
     let before = list.list().ok()?;
     let Some(text) = change.body.as_deref() else {
         return Some(Movement { grows: false, shrinks: true });
@@ -123,7 +125,12 @@ fn find_movement(
     }
 
     let after = ListDefinition::from_text(text).ok()?;
-    if is_newer_edition(&before, &after, is_import) {
+    // Anybody can type a date, so only an import makes an edition: by its request, or by its checksum.
+    let is_sent_by_import = is_import && after.published >= before.published;
+    if is_of_publisher(&before)
+        && is_of_publisher(&after)
+        && (is_sent_by_import || is_new_edition(catalogue, list, &after))
+    {
         return None;
     }
     if before.published.is_some() && before.max_age != after.max_age {
@@ -133,14 +140,8 @@ fn find_movement(
     Some(compare(before.entries.iter(), after.entries.iter(), now))
 }
 
-fn is_newer_edition(before: &ListDefinition, after: &ListDefinition, is_import: bool) -> bool {
-    let is_of_publisher = |list: &ListDefinition| {
-        list.managed_by.map_or(list.is_imported(), |maintainer| maintainer == Maintainer::Publisher)
-    };
-    // A publisher can issue two editions on one day. The check of lists refuses an older import.
-    let is_newer =
-        after.published > before.published || (is_import && after.published == before.published);
-    is_newer && is_of_publisher(before) && is_of_publisher(after)
+fn is_of_publisher(list: &ListDefinition) -> bool {
+    list.managed_by.map_or(list.is_imported(), |maintainer| maintainer == Maintainer::Publisher)
 }
 
 fn compare(

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use super::{ListDefinition, ListEntry};
 
@@ -41,6 +42,23 @@ impl ListDefinition {
         self.published.is_some() && self.entries.get(0).is_some_and(has_id)
     }
 
+    /// Computes the value of `checksum`. Files and clusters store it, so the rule is fixed.
+    #[must_use]
+    pub fn compute_checksum(&self) -> String {
+        let mut hasher = Sha256::new();
+        hasher.update(self.published.map(|date| date.to_string()).unwrap_or_default());
+
+        // A merge keeps the entries that people have added. These have no id.
+        for entry in self.entries.iter().filter(|entry| entry.qualifiers.contains_key("id")) {
+            // A CSV file has its own order of columns, no empty qualifiers and no spaces around a cell.
+            let cells = entry.qualifiers.iter().map(|(name, cell)| (name, cell.trim()));
+            let cells: BTreeMap<_, _> = cells.filter(|(_, cell)| !cell.is_empty()).collect();
+            let row = (entry.value.trim(), entry.expires, cells);
+            hasher.update(serde_json::to_vec(&row).unwrap_or_default());
+        }
+        format!("sha256-{}", hex::encode(hasher.finalize()))
+    }
+
     /// Returns whether this value would take an edition back. People may correct a date that they typed.
     #[must_use]
     pub fn is_older_than(&self, present: &Self) -> bool {
@@ -56,6 +74,7 @@ impl ListDefinition {
         Self {
             entries: present.entries.clone(),
             published: present.published,
+            checksum: present.checksum.clone(),
             shrinks_to: present.shrinks_to,
             // An import can set the age too, and its loss would end the alert `list_stale`.
             max_age: self.max_age.or(present.max_age),
