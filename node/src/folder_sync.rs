@@ -33,10 +33,11 @@ use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
 use verdict_cli::merge::{FolderSettings, WATCHED_REASON};
+use verdict_cli::objects::refuse_exported_defaults;
 use verdict_compiler::acceptance::{HARMS, refuse_unread_files};
 use verdict_config::accepted::add_to_reason;
-use verdict_config::catalogue::{CatalogueText, relax_flag_files};
-use verdict_config::model::ModelObject;
+use verdict_config::catalogue::{CatalogueText, EXPORT_FILE, SourceObject, relax_flag_files};
+use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Change, ChangeSet, Op};
@@ -215,14 +216,19 @@ impl FolderSync {
             Ok(settings) => settings.add_accepted(WATCHED_REASON),
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
+        let export_note = files.files.get(EXPORT_FILE).cloned();
         let text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
         self.log_remarks(&text);
-        let unread = self.refuse_new_unread_files(&text, &why);
-        if !unread.is_empty() {
-            return Ok(self.reject(fingerprint, unread));
+        let mut harms = self.refuse_new_unread_files(&text, &why);
+        let is_saved = |file: &SourceObject| self.is_saved(file);
+        harms.extend(aside(|| {
+            refuse_exported_defaults(&text, export_note.as_deref(), &why, is_saved)
+        }));
+        if !harms.is_empty() {
+            return Ok(self.reject(fingerprint, harms));
         }
         let applied = self.apply_saves(&text, &why).await;
         self.is_waiting = matches!(applied, Err(ApplyError { retryable: true, .. }));
@@ -288,6 +294,12 @@ impl FolderSync {
             .get_or_insert_with(|| if is_stored { unread.clone() } else { Faults::new() });
         unread.retain(|fault| !old.contains(fault));
         unread
+    }
+
+    /// Returns whether an object's file has changed since folder and catalogue last matched.
+    fn is_saved(&self, file: &SourceObject) -> bool {
+        let agreed = self.agreed.get(&file.id.to_string());
+        agreed.is_none_or(|agreed| agreed.folder != sha256_hex(file.body.to_string().as_bytes()))
     }
 
     fn reject(&mut self, fingerprint: String, faults: Faults) -> Synced {

@@ -13,6 +13,7 @@ pub const HARMS: &[&str] = &[
     "arm_changed",
     "dead",
     "definition_changed",
+    "exported_default",
     "field_renamed",
     FILE_UNREAD,
     "flag_missing",

@@ -23,6 +23,7 @@ use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use crate::accept::AcceptArgs;
 use crate::catalogue_dir;
 use crate::merge::DEFAULTS_VERSION;
+use crate::objects::refuse_exported_defaults;
 use crate::output::{BAD, GOOD, Output, WARN};
 pub use models::FolderModels;
 
@@ -76,7 +77,8 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     let settings = crate::merge::FolderSettings::read(&files)?;
     let why = settings.add_accepted(arguments.why.as_deref().unwrap_or_default());
     let why = arguments.accepted.add_to(&why);
-    let is_export = files.contains_key(EXPORT_FILE);
+    let export_note = files.get(EXPORT_FILE).map(Vec::as_slice);
+    let exported_defaults = refuse_exported_defaults(&text, export_note, &why, |_| true);
     let models = FolderModels::new(files);
     let bar = output.progress(0, "compiling");
     let mut objects = CatalogueObjects::from(&text);
@@ -96,13 +98,11 @@ fn check_folder(arguments: &FolderArgs, output: &Output) -> Result<CheckedFolder
     }
 
     let mut harms = refuse_unread_files(&text.remarks, &why);
+    harms.extend(exported_defaults);
     harms.extend(located_faults(&text, &refuse_harms(&report.findings, &why)));
 
-    let upgrade = if settings.is_current {
-        Vec::new()
-    } else {
-        upgrade::list_changes(&text, state.as_ref(), is_export)
-    };
+    let upgrade =
+        if settings.is_current { Vec::new() } else { upgrade::list_changes(&text, state.as_ref()) };
     Ok(CheckedFolder { text, report, models, harms, upgrade })
 }
 

@@ -4,6 +4,7 @@ mod applying;
 mod authors;
 mod bases;
 mod editions;
+mod exported_defaults;
 mod exporting;
 mod guessed_base;
 mod later_changes;
@@ -30,6 +31,7 @@ use super::connect::Target;
 use crate::accept::AcceptArgs;
 use crate::catalogue_dir::{self, PresentObject};
 pub use applying::apply;
+pub use exported_defaults::refuse_exported_defaults;
 pub use exporting::{ExportArgs, export};
 pub(crate) use plan::merge_learnt;
 

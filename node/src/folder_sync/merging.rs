@@ -5,7 +5,6 @@ use verdict_cli::catalogue_dir::{has_files, is_applied, is_expired_snooze};
 use verdict_cli::merge::{Edit, FolderObject, MergedChange, Strategy, WATCHED_REASON};
 use verdict_cli::objects::stale::find_returns;
 use verdict_config::catalogue::CatalogueText;
-use verdict_config::model::sha256_hex;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Change, HistoryEntry};
 
@@ -70,18 +69,13 @@ impl FolderSync {
     /// deleted file.
     fn list_saves(&self, folder: &CatalogueText, catalogue: &Catalogue) -> Vec<Change> {
         let mut changes = Vec::new();
-        for (id, file) in &folder.objects {
-            let body = file.body.to_string();
-            let agreed = self.agreed.get(&id.to_string());
-            if agreed.is_some_and(|agreed| agreed.folder == sha256_hex(body.as_bytes())) {
-                continue;
-            }
-
+        for (id, file) in folder.objects.iter().filter(|(_, file)| self.is_saved(file)) {
             let found = catalogue.get(id);
             // A folder that is older than the end of a snooze must remain usable.
             let is_over = found.is_none() && is_expired_snooze(id, &file.body);
             if !is_over && !is_applied(id, &file.body, |id| catalogue.get(id)?.json().ok()) {
                 let revision = found.map_or(0, |found| found.revision);
+                let body = file.body.to_string();
                 changes.push(Change::put(id.kind, id.name.as_str(), body).expecting(revision));
             }
         }

@@ -5,11 +5,18 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use verdict_config::Code;
+use verdict_config::definition::ListDefinition;
 use verdict_node::folder_sync::{FolderSync, Synced};
 
 use crate::gateway::{Reply, World, payment, write};
 
 const SPARE: &str = "rule_set: spare\nflow: payment\nrules: []\n";
+const JOIN_FLOW: &str = "flow: join\nrules: [join]\nfields: { name: { type: string } }\n";
+const JOIN_RULES: &str = "rule_set: join\nflow: join\nrules:
+- id: listed
+  when: name_match(\"un\", name) >= 0.7
+  then: { outcome: review }
+";
 
 fn put(kind: &str, name: &str, body: &Json) -> Json {
     let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
@@ -195,6 +202,55 @@ async fn a_watched_folder_accepts_a_finding_in_its_own_file() {
 fn exit_status(folder: &Path, line: &str) -> Option<i32> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
     command.args(line.split(' ')).current_dir(folder).output().unwrap().status.code()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watched_folder_takes_each_import_of_a_day() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let memory = world.folder.path().join("memory.json");
+    let mut folder = FolderSync::new(catalogue.clone(), memory, world.handle.clone());
+    let import = |id: u32, name: &str| {
+        let row = format!("{id},\"{name}\",\"individual\",\"DEMO\"{}\n", ",-0-".repeat(8));
+        write(world.folder.path(), "sdn.csv", &row);
+        write(world.folder.path(), "alt.csv", &format!("{id},1,\"aka\",\"FOX, Red\",-0-\n"));
+        let line =
+            "import sanctions sdn.csv alt.csv --published 2026-02-02 --out catalogue/lists/un.csv";
+        assert_eq!(exit_status(world.folder.path(), line), Some(0));
+    };
+
+    write(&catalogue, "lists/un.yaml", "managed_by: publisher\n");
+    for (id, name) in [(1, "VESTRAKOV, Orlan"), (2, "QUENBY, Adaro")] {
+        import(id, name);
+        let synced = folder.synchronise().await.unwrap();
+        assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
+
+        // An approval policy relies on the checksum.
+        let list: ListDefinition = serde_json::from_value(stored(&world, "list/un").await).unwrap();
+        assert_eq!(list.entries.get(0).unwrap().qualifiers["id"], id.to_string());
+        assert_eq!(list.checksum, Some(list.compute_checksum()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_export_does_not_make_a_sanctions_rule_fail_open() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let memory = world.folder.path().join("memory.json");
+    let mut folder = FolderSync::new(catalogue.clone(), memory, world.handle.clone());
+
+    let lock = r#"{ "cluster": "c", "revision": 1, "objects": { "rule_set/join": "hash" } }"#;
+    write(&catalogue, "verdict-folder.lock", lock);
+    write(&catalogue, "lists/un.csv", "value\nOrlan Vestrakov\n");
+    write(&catalogue, "flows/join.yaml", JOIN_FLOW);
+    write(&catalogue, "rules/join.yaml", &format!("{JOIN_RULES}  unknown: no_match\n"));
+    assert_eq!(exit_status(&catalogue, "check ."), Some(3));
+    let Synced::Refused(faults) = folder.synchronise().await.unwrap() else { panic!("applied") };
+    assert!(faults[0].message.starts_with("exported_default"), "{faults:?}");
+
+    write(&catalogue, "rules/join.yaml", JOIN_RULES);
+    let synced = folder.synchronise().await.unwrap();
+    assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
 }
 
 #[test]

@@ -10,11 +10,10 @@ mod tests;
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
-use verdict_compiler::{CatalogueObjects, CompileOptions, ObjectFinding, ServingState, compile};
+use verdict_compiler::{ObjectFinding, ServingState};
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::definition::ListDefinition;
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
-use verdict_rules::RuleLimits;
 
 /// The notes about a folder.
 struct Notes<'a> {
@@ -26,7 +25,6 @@ struct Notes<'a> {
 pub(super) fn list_changes(
     text: &CatalogueText,
     state: Option<&ServingState>,
-    is_export: bool,
 ) -> Vec<ObjectFinding> {
     let mut notes = Notes { text, found: Vec::new() };
     for (id, object) in &text.objects {
@@ -49,9 +47,6 @@ pub(super) fn list_changes(
     }
     let screens = flows().flat_map(|served| served.flow.screens());
     notes.add_lists(&screens.map(|screen| screen.list.to_string()).collect());
-    if is_export {
-        notes.add_exported_defaults();
-    }
 
     notes.found.sort_by(|one, other| one.object.cmp(&other.object));
     notes.found
@@ -76,43 +71,6 @@ impl<'a> Notes<'a> {
         let Some((id, written)) = self.find(ObjectKind::RuleSet, rule_set) else { return };
         let position = items(&written["rules"]).position(|other| other["id"] == rule);
         self.add(id, &format!("rules[{}]", position.unwrap_or_default()), message);
-    }
-
-    /// Notes the rules whose `unknown: no_match` an export may have written, and no person. An export
-    /// that lacked a rule set's text gave every rule that line.
-    fn add_exported_defaults(&mut self) {
-        let text = self.text;
-        let mut objects = CatalogueObjects::from(text);
-        let mut spelt = BTreeSet::new();
-        for (id, object) in text.objects.iter().filter(|(id, _)| id.kind == ObjectKind::RuleSet) {
-            if items(&object.body["rules"]).any(|rule| rule["unknown"].is_null()) {
-                continue;
-            }
-
-            let mut rule_set = object.body.clone();
-            let rules = rule_set.get_mut("rules").and_then(Json::as_array_mut);
-            for rule in rules.into_iter().flatten().filter_map(Json::as_object_mut) {
-                rule.retain(|field, value| field != "unknown" || *value != "no_match");
-            }
-            objects.put(id.clone(), rule_set.to_string().into_bytes());
-            spelt.insert(id.name.as_str());
-        }
-        if spelt.is_empty() {
-            return;
-        }
-
-        let options = CompileOptions { limits: RuleLimits::default(), check: false };
-        let Some(state) = compile(&objects, None, options).state else { return };
-        let rules =
-            state.flows.values().flat_map(|served| served.flow.rules_reviewing_by_default());
-        for (set, rule) in rules.filter(|(set, _)| spelt.contains(*set)) {
-            let message = format!(
-                "the rule {rule} now gives review if it cannot be checked, unless it says `unknown: \
-                 no_match`. Exports wrote that line by themselves: remove it, or this folder lets \
-                 such requests pass"
-            );
-            self.add_rule(set, rule, &message);
-        }
     }
 
     fn add_flags_of_rules(&mut self, id: &ObjectId, rule_set: &Json) {

@@ -8,6 +8,7 @@ use verdict_config::catalogue::{EXPORT_FILE, FOLDER_FILE, read_files};
 use verdict_consensus::{Change, Op};
 
 use super::bases::{Identity, hash_path};
+use super::exported_defaults::refuse_exported_defaults;
 use super::plan::{Folder, Plan};
 use super::{ApplyArgs, fetch_kinds, promotion, propose, read_catalogue, shapes_files, texts};
 use crate::admin::{changes, models};
@@ -28,9 +29,11 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     let text = read_files(&files)?;
     let settings = FolderSettings::read(&files)?;
     let why = arguments.accepted.add_to(&settings.add_accepted(&arguments.why));
-    let unread = refuse_unread_files(&text.remarks, &why);
-    if !unread.is_empty() {
-        return Err(Failure::Faults(unread));
+    let export_note = files.get(EXPORT_FILE).map(Vec::as_slice);
+    let mut harms = refuse_unread_files(&text.remarks, &why);
+    harms.extend(refuse_exported_defaults(&text, export_note, &why, |_| true));
+    if !harms.is_empty() {
+        return Err(Failure::Faults(harms));
     }
     for remark in &text.remarks {
         output.note(remark.to_string());
@@ -40,7 +43,6 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
             "`merge: false` in {FOLDER_FILE} has no effect: remove it. Only --no-merge overwrites."
         ));
     }
-    let export_note = files.get(EXPORT_FILE).map(Vec::as_slice);
     let identity = Identity { name: settings.name, path_hash: hash_path(dir), export_note };
 
     let mut client = arguments.target.connect()?;

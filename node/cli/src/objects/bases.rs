@@ -48,6 +48,8 @@ impl ClusterState {
 pub(super) struct ExportNote {
     pub cluster: String,
     pub revision: u64,
+    /// The cluster version, or 0 for an export from before version 14.
+    pub version: u64,
     pub objects: Outlines,
     /// The folder's applied base at that time, where it differed. Null stands for an absent object.
     pub earlier: Outlines,
@@ -59,6 +61,7 @@ impl ExportNote {
         Some(Self {
             cluster: json["cluster"].as_str()?.to_owned(),
             revision: json["revision"].as_u64()?,
+            version: json["version"].as_u64().unwrap_or_default(),
             objects: json["objects"].as_object()?.clone(),
             earlier: json["earlier"].as_object().cloned().unwrap_or_default(),
         })
@@ -81,10 +84,11 @@ impl ExportNote {
         let [objects, earlier] = [&self.objects, &self.earlier]
             .map(|outlines| outlines.iter().map(line).collect::<Vec<_>>().join(","));
         format!(
-            "{{\n  \"cluster\": {},\n  \"revision\": {},\n  \"objects\": {{{objects}\n  }},\n  \
-             \"earlier\": {{{earlier}\n  }}\n}}\n",
+            "{{\n  \"cluster\": {},\n  \"revision\": {},\n  \"version\": {},\n  \
+             \"objects\": {{{objects}\n  }},\n  \"earlier\": {{{earlier}\n  }}\n}}\n",
             json!(self.cluster),
             self.revision,
+            self.version,
         )
     }
 }
@@ -244,7 +248,8 @@ impl Bases {
                 earlier.insert(id.clone(), before.cloned().unwrap_or_default());
             }
         }
-        ExportNote { cluster: cluster.id, revision: cluster.revision, objects, earlier }
+        let ClusterState { id, revision, version } = cluster;
+        ExportNote { cluster: id, revision, version, objects, earlier }
     }
 
     /// Returns whether an object's YAML is that of the base.

@@ -232,8 +232,11 @@ fn note_origin(
     let note = bases.note_export(cluster, objects);
 
     let earlier = files.get(EXPORT_FILE).and_then(|bytes| ExportNote::parse(bytes));
-    let is_known = earlier
-        .is_some_and(|earlier| earlier.cluster == note.cluster && earlier.objects == note.objects);
+    let is_known = earlier.is_some_and(|earlier| {
+        earlier.cluster == note.cluster
+            && earlier.version == note.version
+            && earlier.objects == note.objects
+    });
     if is_known && !has_changed {
         return Ok(());
     }

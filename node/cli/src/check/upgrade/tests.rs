@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
-use verdict_config::catalogue::{EXPORT_FILE, read_files};
+use verdict_config::catalogue::read_files;
 use verdict_rules::RuleLimits;
 
 use super::*;
@@ -25,7 +25,7 @@ fn list_places(files: &[(&str, &str)]) -> Vec<String> {
     let compilation = compile(&CatalogueObjects::from(&text), None, options);
     assert!(compilation.state.is_some(), "{:?}", compilation.report.faults);
 
-    let notes = list_changes(&text, compilation.state.as_ref(), files.contains_key(EXPORT_FILE));
+    let notes = list_changes(&text, compilation.state.as_ref());
     let mut places: Vec<String> =
         notes.iter().map(|note| format!("{} {}", note.object, note.path)).collect();
     places.sort();
@@ -90,20 +90,6 @@ fn objects_that_state_their_choices_are_not_listed() {
         ("lists/watched.csv", WATCHED),
     ]);
     assert_eq!(places, [""; 0]);
-}
-
-#[test]
-fn a_sanctions_rule_is_listed_if_an_export_has_spelt_out_its_old_default() {
-    let flow =
-        "flow: join\nrules: [join]\nreview: { queue: none }\nfields: { age: { type: int } }\n";
-    let rules = "rule_set: join\nflow: join\nrules:
-  - { id: young, unknown: no_match, when: age < 18, then: { outcome: decline } }
-  - { id: banned, category: sanctions, unknown: no_match, when: age > 99, then: { outcome: block } }
-";
-    let files = [("flows/join.yaml", flow), ("rules/join.yaml", rules), (EXPORT_FILE, "{}")];
-
-    assert_eq!(list_places(&files), ["rule_set/join rules[1]"]);
-    assert_eq!(list_places(&files[..2]), [""; 0]);
 }
 
 #[test]
