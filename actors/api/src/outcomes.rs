@@ -178,15 +178,12 @@ pub struct ErasedUnit {
     pub warnings: Vec<String>,
 }
 
-/// The parameters of [`ERASE_UNIT`].
+/// The unit of [`ERASE_UNIT`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnitParameters {
     /// The unit.
     #[schemars(length(min = 1, max = 256))]
     pub key: String,
-    /// The flows of this customer, with commas. If another flow has decided the same id, nothing is erased.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub flows: Option<String>,
 }
 
 /// Reports of outcomes.

@@ -1,5 +1,4 @@
-//! The records that stop an erasure as a hold does: those under the legal retention of a flow, and
-//! those of a flow that the erasure must spare.
+//! The legal retention of flows, during which an erasure is refused as under a hold.
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
@@ -79,49 +78,6 @@ impl Records {
         sources.silent.contains(&source.owner) && contact != Some(Contact::Ended)
     }
 
-    /// Checks that no flow but the named ones has a decision of a unit. An id has one encryption key
-    /// in all flows, so an erasure cannot leave some of them out.
-    ///
-    /// # Errors
-    /// [`Code::UnitHeld`], or a member that may have such a decision does not respond.
-    pub async fn check_other_flows(
-        &self,
-        runtime: &Handle,
-        unit: &str,
-        named: &[&str],
-    ) -> Result<(), ClusterError> {
-        let catalogue = self.log().catalogue();
-        let flows = catalogue.of_kind(ObjectKind::Flow).map(|object| object.id.name.as_str());
-        let others: Vec<&str> = flows.filter(|flow| !named.contains(flow)).collect();
-
-        let sources = sources(Some(self), runtime).await;
-        for flow in others {
-            if self.last_decided_in(runtime, &sources, flow, unit).await?.is_some() {
-                let detail = format!(
-                    "The flow {flow} has decisions with the same id, which the erasure would take too. \
-                     Nothing is erased. Add the flow to `flows` if that is the same customer."
-                );
-                return Err(ClusterError::new(Code::UnitHeld, detail, false));
-            }
-            self.check_lag(&sources, flow, "it is not in `flows`")?;
-        }
-        Ok(())
-    }
-
-    /// Checks that no silent member may have newer records of a flow. The erasure would later reach
-    /// that member, and destroy them.
-    fn check_lag(&self, sources: &Sources, flow: &str, why: &str) -> Result<(), ClusterError> {
-        let lagging = sources.found.iter().find(|source| self.may_lag(sources, source));
-        let Some(source) = lagging else { return Ok(()) };
-
-        let detail = format!(
-            "Node {} does not respond and may still decide, so it may have records that the flow \
-             {flow} must keep ({why}). Try again.",
-            source.owner
-        );
-        Err(ClusterError::new(Code::PeerUnreachable, detail, true))
-    }
-
     pub(crate) async fn check_legal_retention(
         &self,
         runtime: &Handle,
@@ -144,7 +100,17 @@ impl Records {
                 );
                 return Err(ClusterError::new(Code::UnitHeld, detail, false));
             }
-            self.check_lag(&sources, &flow, "record.legal_days")?;
+
+            // The erasure would later reach that member, and destroy records that the flow must keep.
+            if let Some(source) = sources.found.iter().find(|source| self.may_lag(&sources, source))
+            {
+                let detail = format!(
+                    "Node {} does not respond and may still decide, so it may have records that the flow \
+                     {flow} must keep (record.legal_days). Try again.",
+                    source.owner
+                );
+                return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+            }
         }
         Ok(())
     }

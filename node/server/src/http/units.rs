@@ -12,7 +12,7 @@ use verdict_cluster::holds;
 use verdict_consensus::ChangeSet;
 use verdict_records::{ErasureResult, units};
 
-use super::admin::{features, records};
+use super::admin::records;
 use super::changes::{propose, require_reason};
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
@@ -123,16 +123,11 @@ pub(super) async fn delete_unit(
     request: Incoming<api::UnitParameters>,
 ) -> Handled<api::ErasedUnit> {
     let caller = caller(&request)?;
-    let api::UnitParameters { key, flows } = request.parameters()?;
+    let key = request.parameters()?.key;
     let unit = read_unit(&services, "key", &key)?;
     let runtime = &services.runtime;
 
     holds::check_erasure(runtime, &unit).await?;
-    if let Some(flows) = flows {
-        let named: Vec<&str> = flows.split(',').map(str::trim).collect();
-        features(&services)?.records.check_other_flows(runtime, &unit, &named).await?;
-    }
-
     let erased = match &services.features {
         Some(cluster) => {
             cluster.people.check_erasure(runtime, &unit).await?;

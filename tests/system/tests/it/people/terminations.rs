@@ -183,16 +183,4 @@ fn a_terminated_owner_is_found_in_any_field_word_order_and_flow() {
     ] {
         eventually(|| apply(&team, &input)["outcome"].take(), |found| found == outcome);
     }
-
-    // An erasure that names its flows spares the same id in another flow.
-    let erase = |flows: &str| {
-        team.send(0, "operator", &format!("DELETE /v1/units/a?flows={flows}"), &json!({})).unwrap()
-    };
-    let decisions = || each(&team.get("operator", "/v1/units/a")["decisions"], "flow");
-    let refusal = erase("join,brand,payout");
-    assert_eq!(refusal.status, 409, "{}", refusal.body);
-    assert!(refusal.body.to_string().contains("The flow unrelated"), "{}", refusal.body);
-    assert!(decisions().as_array().unwrap().contains(&json!("unrelated")));
-    assert_eq!(erase("join,brand,payout,unrelated").status, 200);
-    assert_eq!(decisions(), json!([]));
 }
