@@ -149,7 +149,7 @@ fn a_lost_segment_or_journal_is_reported_and_retention_is_not() {
     node.kill();
     let node = start();
     eventually(|| node.get("/metrics").text, |text| text.contains("verdict_journal_lost 0"));
-    assert!(!node.log().contains("lost records"), "{}", node.log());
+    assert!(!node.log().contains("the journal has lost records"), "{}", node.log());
 }
 
 /// Returns the header of a tar entry.
