@@ -120,7 +120,7 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
     /// Undo a person's last change set by restoring the previous state of its objects. It skips the
-    /// work of publishers and reviewers in lists, and freezes. A revoked key needs --object.
+    /// work of publishers and reviewers in lists, freezes and holds. A revoked key needs --object.
     #[arg(long)]
     last: bool,
     /// Restore only these objects, as KIND/NAME; default: all. A publisher's list returns to an older
@@ -483,12 +483,12 @@ fn is_revocation(entry: &HistoryEntry) -> bool {
     entry.kind == ObjectKind::Key && entry.op == Operation::Delete && is_undoable(entry)
 }
 
-/// A comment on a draft, a sign-out, a freeze or a change of members must not hide the change that a
-/// person wants to undo.
+/// A comment on a draft, a sign-out, a freeze, a legal hold or a change of members must not hide the
+/// change that a person wants to undo.
 fn is_undoable(entry: &HistoryEntry) -> bool {
     let is_sign_out = entry.kind == ObjectKind::Key && entry.name.starts_with(SESSION_PREFIX);
     let is_freeze = entry.kind == ObjectKind::Automation && entry.name == AUTOMATION_FREEZE_NAME;
-    !matches!(entry.kind, ObjectKind::ChangeDraft | ObjectKind::Member)
+    !matches!(entry.kind, ObjectKind::ChangeDraft | ObjectKind::Hold | ObjectKind::Member)
         && !is_sign_out
         && !is_freeze
 }
@@ -544,6 +544,9 @@ mod tests {
 
         let drafted = [entry(8, "bob", "draft", "rules.pay"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&drafted, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
+
+        let held = [entry(8, "bob", "hold", "9f86"), entry(7, "alice", "flag", "a")];
+        assert_eq!(choose_last_change(&held, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
 
         let mut revocation = json!(entry(8, "bob", "key", "shop"));
         revocation["op"] = json!("delete");
