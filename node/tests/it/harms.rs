@@ -103,6 +103,70 @@ async fn only_the_change_that_introduces_a_harm_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rule_keeps_the_flag_that_turns_it_off() {
+    let world = World::start(|_| {}).await;
+    let plain = stored(&world, "rule_set/payment").await;
+    let with_rule = |flag: Json| {
+        let mut rules = plain.clone();
+        let rule =
+            json!({ "id": "new", "when": "amount == 7", "flag": flag, "then": { "points": 1 } });
+        rules["rules"].as_array_mut().unwrap().push(rule);
+        put("rule_set", "payment", &rules)
+    };
+
+    for (field, value, is_off) in
+        [("off", "off", true), ("state", "DISABLED", true), ("state", "ENABLED", false)]
+    {
+        let mut flag = json!({ "state": "ENABLED", "variants": { "on": true, "off": false },
+            "defaultVariant": "on" });
+        flag[field] = json!(value);
+        let key = format!("gate-{}", value.to_lowercase());
+        for request in [put("flag", &key, &flag), with_rule(json!(key))] {
+            let applied = send(&world, request).await;
+            assert_eq!(applied.status, 200, "{}", applied.text);
+        }
+
+        if is_off {
+            accept_refused(&world, with_rule(Json::Null), "flag_missing").await;
+        } else {
+            assert_eq!(send(&world, with_rule(Json::Null)).await.status, 200);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_arm_whose_edit_was_overridden_after_the_stop_is_not_shipped() {
+    let world = World::start(|_| {}).await;
+    let plain = stored(&world, "rule_set/payment").await;
+    let with_rule = |name: &str, when: &str| {
+        let mut rules = plain.clone();
+        let rule = json!({ "id": "tuned", "when": when, "then": { "points": 1 } });
+        rules["rules"].as_array_mut().unwrap().push(rule);
+        rules["rule_set"] = json!(name);
+        put("rule_set", name, &rules)
+    };
+    assert_eq!(send(&world, with_rule("payment", "amount == 7")).await.status, 200);
+
+    let arm = json!({ "name": "strict", "weight": 50, "rules": { "payment": "copy" } });
+    let mut experiment = json!({ "experiment": "e", "flow": "payment", "state": "running",
+        "arms": [{ "name": "control", "weight": 50 }, arm] });
+    let mut start = put("experiment", "e", &experiment);
+    let copying = with_rule("copy", "amount == 8")["changes"][0].take();
+    start["changes"].as_array_mut().unwrap().push(copying);
+
+    experiment["state"] = json!("stopped");
+    for request in [start, put("experiment", "e", &experiment), with_rule("payment", "amount == 9")]
+    {
+        let applied = send(&world, request).await;
+        assert_eq!(applied.status, 200, "{}", applied.text);
+    }
+
+    experiment["state"] = json!("shipped");
+    experiment["shipped_arm"] = json!("strict");
+    accept_refused(&world, put("experiment", "e", &experiment), "overridden_arm").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tested_rules_neither_take_back_a_published_rule_nor_change_in_the_test() {
     let world = World::start(|_| {}).await;
     let mut stale = stored(&world, "rule_set/payment").await;

@@ -16,12 +16,13 @@ use verdict_compiler::{
 use verdict_config::definition::is_cluster_author;
 use verdict_config::kinds::CompiledInto;
 use verdict_config::{ObjectId, ObjectKind};
-use verdict_consensus::rollouts::{Rollout, challenger, is_withdrawal};
+use verdict_consensus::rollouts::{Rollout, challenger, is_withdrawal, written_state};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_rules::Phase;
 use verdict_supervision::clock;
 
 use super::Proposal;
+use super::flags::find_dropped_flags;
 use super::withdrawn_rules::find_withdrawn_rules;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -174,6 +175,10 @@ fn compare(
         known.extend(find_in_state(core, before_state, before_state));
         harms.extend(find_in_state(core, state, before_state));
         flows = FlowChange::between(before_state, state);
+        // A rollout may switch a rule on, because its guardrails watch that.
+        if written_state(&set.changes).is_none() {
+            harms.extend(find_dropped_flags(&set.changes, state, before_state));
+        }
     }
     if !harms.iter().any(|harm| harm.kind == "withdrawn_challenger") {
         harms.extend(find_withdrawn_rules(&catalogue, &set.changes));

@@ -8,13 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 use verdict_compiler::ObjectFinding;
 use verdict_config::definition::{
-    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, FlowDefinition, RolloutDefinition,
-    RuleHashes, hash_rules, merge_rules,
+    ArmDefinition, ArmRules, ArmVersion, ExperimentDefinition, ExperimentState, FlowDefinition,
+    RolloutDefinition, RuleHashes, hash_rules, merge_rules,
 };
 use verdict_config::flat::flatten;
+use verdict_config::kinds::Ownership;
 use verdict_config::{FromText, ObjectId, ObjectKind};
 use verdict_consensus::experiments::{find_experiment, read_experiment};
-use verdict_consensus::{Catalogue, Change};
+use verdict_consensus::rollouts::{read_all, written_state};
+use verdict_consensus::{Catalogue, Change, Op};
+
+use super::withdrawn_rules::EFFECTIVE_FIELDS;
 
 /// The earlier versions of an object with which a tested one is compared.
 const VERSIONS_MAX: usize = 100;
@@ -28,15 +32,18 @@ struct Proposed<'a> {
     changes: &'a [Change],
 }
 
-/// Returns the findings `stale_rules` and `arm_changed`.
+/// Returns the findings `stale_rules`, `arm_changed`, `overridden_arm` and `withdrawn_challenger`.
 pub(super) fn find(catalogue: &Catalogue, changes: &[Change]) -> Vec<ObjectFinding> {
     let proposed = Proposed { catalogue, changes };
-    let mut findings = Vec::new();
+    let mut findings = proposed.find_early_challengers();
 
     for change in changes {
         let Some((id, text)) = change.object().ok().zip(change.body.as_deref()) else { continue };
         match id.kind {
-            ObjectKind::Experiment => findings.extend(proposed.find_stale_arms(&id, text)),
+            ObjectKind::Experiment => {
+                findings.extend(proposed.find_stale_arms(&id, text));
+                findings.extend(proposed.find_unshipped_edits(&id, text));
+            }
             ObjectKind::Rollout => findings.extend(proposed.find_stale_challengers(&id, text)),
             ObjectKind::RuleSet => findings.extend(proposed.find_changed_arms(&id)),
             _ => {}
@@ -65,6 +72,97 @@ impl Proposed<'_> {
             self.describe_stale(id, &subject, ObjectKind::RuleSet, edit.rule_set, &tested)
         };
         experiment.arms.iter().flat_map(ArmDefinition::rule_sets).filter_map(describe).collect()
+    }
+
+    /// Finds the edits of an arm that its shipping would drop, because the published rule wins.
+    fn find_unshipped_edits(&self, id: &ObjectId, text: &[u8]) -> Option<ObjectFinding> {
+        let experiment = ExperimentDefinition::from_text(text).ok()?;
+        let stored = find_experiment(self.catalogue, id.name.as_str())?;
+        if experiment.state != ExperimentState::Shipped || stored.state == experiment.state {
+            return None;
+        }
+
+        let arm = experiment.arm(experiment.shipped_arm.as_deref()?)?;
+        let mut overridden = Vec::new();
+        for edit in arm.rule_sets() {
+            let edited = match edit.version {
+                ArmVersion::Value(value) => value.clone(),
+                // The same change set deletes the copy.
+                ArmVersion::Copy(copy) => self.rules_before(copy),
+            };
+            let published = self.rules_after(edit.rule_set);
+            // The copy itself can take the place of a deleted original.
+            if !published.is_null() {
+                let base = experiment.rule_bases.get(&edit.base_key());
+                overridden.extend(merge_rules(base, &edited, &published).overridden);
+            }
+        }
+        if overridden.is_empty() {
+            return None;
+        }
+
+        let message = format!(
+            "nobody would get the edit of {} in the arm {}, because the published rule has changed \
+             too and stays: publish the arm's version first, or test it in a new experiment",
+            overridden.join(", "),
+            arm.name
+        );
+        Some(ObjectFinding::new(id.clone(), "overridden_arm", "shipped_arm".to_owned(), message))
+    }
+
+    /// Finds the puts that give everybody an edit which a rollout has not promoted yet.
+    fn find_early_challengers(&self) -> Vec<ObjectFinding> {
+        // A flag can be a kill switch, and nothing refuses that.
+        let is_judged = |change: &&Change| change.op == Op::Put && change.kind != ObjectKind::Flag;
+        let mut findings = Vec::new();
+        if written_state(self.changes).is_some() {
+            return findings;
+        }
+
+        for rollout in read_all(self.catalogue) {
+            let Some(state) = rollout.live_state() else { continue };
+            let is_target = |put: &&Change| {
+                rollout.definition.targets().contains(&(put.kind, put.name.as_str()))
+            };
+            let puts: Vec<&Change> =
+                self.changes.iter().filter(is_judged).filter(is_target).collect();
+            if puts.is_empty() || state.phase.is_promoted() {
+                continue;
+            }
+
+            let challenger = rollout.overlay(self.catalogue.objects_by_id()).unwrap_or_default();
+            let early = puts.into_iter().find(|put| self.takes_edit(put, &challenger));
+            let Some(object) = early.and_then(|put| put.object().ok()) else { continue };
+
+            let key = &rollout.definition.rollout;
+            let message = format!(
+                "all units get an edit that the rollout {key} still tests, without guardrails: wait \
+                 for its promotion, or run `verdict admin rollout force {key}`"
+            );
+            findings.push(ObjectFinding::new(
+                object,
+                "withdrawn_challenger",
+                String::new(),
+                message,
+            ));
+        }
+        findings
+    }
+
+    /// Returns whether a put has one of a challenger's edits. A new object alone reaches nobody.
+    fn takes_edit(&self, put: &Change, challenger: &[Change]) -> bool {
+        let is_same = |change: &&Change| change.kind == put.kind && change.name == put.name;
+        let Some(tested) = challenger.iter().find(is_same) else { return false };
+        let Some(stored) = self.catalogue.find(put.kind, &put.name) else { return false };
+
+        let published = effective_parts(put.kind, &parse(Some(&*stored.body)));
+        let tested = effective_parts(put.kind, &parse(tested.body.as_deref()));
+        let wanted = effective_parts(put.kind, &parse(put.body.as_deref()));
+
+        let mut parts = tested.keys().chain(published.keys());
+        parts.any(|part| {
+            tested.get(part) != published.get(part) && tested.get(part) == wanted.get(part)
+        })
     }
 
     fn find_stale_challengers(&self, id: &ObjectId, text: &[u8]) -> Vec<ObjectFinding> {
@@ -204,6 +302,25 @@ fn split_into_parts(kind: ObjectKind, value: &Json) -> Parts {
     let normal = typed.and_then(serde_json::to_value);
     let fields = flatten(normal.as_ref().unwrap_or(value));
     fields.into_iter().map(|(path, field)| (path.join("."), field.to_string())).collect()
+}
+
+/// Like [`split_into_parts`], without notes for people and tests.
+fn effective_parts(kind: ObjectKind, value: &Json) -> Parts {
+    if kind == ObjectKind::RuleSet {
+        let to_part = |rule: &Json| {
+            let mut effect: Json =
+                EFFECTIVE_FIELDS.iter().map(|field| rule[*field].clone()).collect();
+            effect.sort_all_objects();
+            (rule["id"].to_string(), effect.to_string())
+        };
+        return value["rules"].as_array().into_iter().flatten().map(to_part).collect();
+    }
+
+    let is_note =
+        |field: &str| matches!(field, "description" | "tests") || Ownership::KEYS.contains(&field);
+    let mut parts = split_into_parts(kind, value);
+    parts.retain(|path, _| !path.split('.').next().is_some_and(is_note));
+    parts
 }
 
 fn parse(text: Option<&[u8]>) -> Json {

@@ -11,7 +11,7 @@ use verdict_consensus::rollouts::{Rollout, read_all, written_state};
 use verdict_consensus::{Catalogue, Change};
 
 /// The fields of a rule that decide whom it hits, and with which effect.
-const EFFECTIVE_FIELDS: [&str; 4] = ["when", "table", "flag", "then"];
+pub(super) const EFFECTIVE_FIELDS: [&str; 4] = ["when", "table", "flag", "then"];
 
 pub(super) fn find_withdrawn_rules(
     catalogue: &Catalogue,

@@ -131,7 +131,20 @@ fn a_shadow_is_compared_waits_for_its_approval_and_ends_with_an_edit_by_hand() {
     let compared = &shop.get(0, REPORT)["shadow"];
     assert_eq!(compared["declines"], json!([compared["decisions"], 0]));
     assert_eq!(compared["disagreements"], compared["decisions"]);
-    change(&shop.cluster, &[put("rule_set", "limits", &stricter()["body"])]);
+
+    let mut early = json!({ "changes": [put("rule_set", "limits", &stricter()["body"])] });
+    let refused = send(&shop.cluster, 0, "/v1/changes", early.clone()).body;
+    assert!(refused["faults"].to_string().contains("withdrawn_challenger"), "{refused}");
+
+    let mut unrelated = shop.get(0, "/v1/objects/rule_set/limits")["body"].clone();
+    let rule = json!({ "id": "new", "when": "amount == 7", "then": { "points": 1 } });
+    unrelated["rules"].as_array_mut().unwrap().push(rule);
+    let trial = json!({ "changes": [put("rule_set", "limits", &unrelated)], "dry_run": true });
+    let warned = send(&shop.cluster, 0, "/v1/changes", trial).body;
+    assert!(warned["findings"].to_string().contains("ends_watch"), "{warned}");
+
+    early["accept"] = json!(["withdrawn_challenger"]);
+    assert_eq!(send(&shop.cluster, 0, "/v1/changes", early).status, 200);
     shop.wait(0, "/v1/alerts", fires("rollout_failed"));
     assert!(shop.get(0, REPORT)["reason"].to_string().contains("rule_set/limits"));
 }
