@@ -1,7 +1,7 @@
 //! The merge of one change of a folder with the catalogue. `apply` and a watched folder both call it.
 
 use serde_json::Value as Json;
-use verdict_config::definition::ExperimentDefinition;
+use verdict_config::definition::{ExperimentDefinition, ExperimentState};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
@@ -53,6 +53,15 @@ impl FolderObject<'_> {
         let Self { id, base, file, .. } = *self;
         let present = stored(id);
         if matches(base, present.as_ref()) {
+            return None;
+        }
+
+        // The steps that have ended an experiment are no edits that its deletion could take back.
+        let is_archived = id.kind == ObjectKind::Experiment
+            && present
+                .as_ref()
+                .is_some_and(|value| value["state"] == ExperimentState::Archived.as_str());
+        if is_archived && base.is_some() && file.is_none() {
             return None;
         }
 

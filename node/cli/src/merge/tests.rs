@@ -1,6 +1,7 @@
 use serde_json::json;
 use verdict_config::ObjectName;
 use verdict_config::catalogue::FOLDER_FILE;
+use verdict_consensus::Change;
 
 use super::*;
 
@@ -69,6 +70,30 @@ fn only_the_side_that_had_an_object_deletes_it() {
     assert!(merge_rules(["a1", "a1", "-"]).value.is_none());
     assert!(merge_rules(["a1", "-", "a1"]).value.is_none());
     assert!(merge_rules(["-", "-", "a1"]).is_applied);
+}
+
+#[test]
+fn the_folder_that_had_an_archived_experiment_deletes_it() {
+    let id = id(ObjectKind::Experiment);
+    let arms = json!([{ "name": "a", "weight": 50 }, { "name": "b", "weight": 50 }]);
+    let draft = json!({ "experiment": "pay", "arms": arms });
+    let base = base_of(&id, &draft);
+
+    let is_deleted = |base: Option<&Json>, state: &str| {
+        let mut stored = draft.clone();
+        stored["state"] = json!(state);
+        let object = FolderObject {
+            id: &id,
+            base,
+            file: None,
+            strategy: Strategy::Merge,
+            force_models: false,
+        };
+        object.merge(&Change::delete(id.kind, "pay"), |_| Some(stored.clone())).is_none()
+    };
+    assert!(is_deleted(Some(&base), "archived"));
+    assert!(!is_deleted(Some(&base), "running"));
+    assert!(!is_deleted(None, "archived"));
 }
 
 #[test]
