@@ -70,7 +70,7 @@ pub enum Synced {
         /// The written files.
         files: Vec<String>,
     },
-    /// The folder has faults. Nothing was applied, and the last valid state stays in use.
+    /// The folder has faults. Only publishers' new editions were applied.
     Refused(Faults),
     /// Saved files cannot be applied now because of a cause outside the folder, for example no
     /// leader or a busy node. They are tried again.
@@ -196,7 +196,14 @@ impl FolderSync {
             self.settled = None;
         }
 
-        let synced = self.compare_and_apply().await;
+        let mut synced = self.compare_and_apply().await;
+        if matches!(synced, Ok(Synced::Refused(_)))
+            && let Some(faults) = self.apply_editions().await?
+        {
+            self.rejected = None;
+            self.is_waiting = true;
+            synced = Ok(Synced::Waiting(faults));
+        }
         self.checked_key = if key == self.key.current() { key } else { None };
         synced
     }
@@ -310,8 +317,8 @@ impl FolderSync {
 
     /// Sets or ends the alert of a refused folder. It quotes no fault, which may show a list's entry.
     fn set_alert(&self, is_refused: bool) {
-        let text = "the node refuses its catalogue folder, so no saved file applies: correct the \
-                    errors in the node's log";
+        let text = "the node refuses its catalogue folder, so only new sanctions editions apply: \
+                    correct the errors in the node's log";
         self.runtime.journals().set_trouble("folder_refused", is_refused.then(|| text.to_owned()));
     }
 

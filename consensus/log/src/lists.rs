@@ -132,7 +132,9 @@ fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<
     }
 
     wanted.keep_facts(&present).or_else(|| {
-        is_outdated(latest, stored, &wanted, None).then(|| wanted.with_edition_of(&present))
+        let is_older = order::is_replaced(latest, stored, &wanted)
+            || is_outdated(latest, stored, &wanted, None);
+        is_older.then(|| wanted.with_edition_of(&present))
     })
 }
 

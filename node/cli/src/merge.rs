@@ -4,6 +4,7 @@
 //! asks whether a part still equals the base, so the base has hashes and no values.
 
 mod changes;
+mod editions;
 mod experiments;
 mod hashes;
 mod rule_texts;
@@ -21,6 +22,7 @@ use verdict_config::{ObjectId, ObjectKind};
 
 pub(crate) use changes::wanted_value;
 pub use changes::{FolderObject, MergedChange, Strategy};
+pub use editions::take_edition;
 pub(crate) use experiments::inline_form;
 pub(crate) use hashes::{digest, matches, rebase};
 pub(crate) use rule_texts::merge_texts;

@@ -89,7 +89,7 @@ pub struct ApplyArgs {
     /// Exit with 3 if the folder and the cluster differ.
     #[arg(long, requires = "dry_run", conflicts_with = "as_draft")]
     exit_code: bool,
-    /// Save the changes as this draft, and publish nothing. NAME@HASH replaces only that content.
+    /// Save the changes as this draft, and publish only new sanctions editions. NAME@HASH replaces only that content.
     #[arg(long, value_name = "NAME")]
     as_draft: Option<String>,
     #[command(flatten)]

@@ -1,9 +1,70 @@
 //! The saved and deleted files of lists that a publisher or reviewers maintain.
 
+use verdict_cli::catalogue_dir::FolderError;
+use verdict_cli::merge::{WATCHED_REASON, take_edition};
+use verdict_config::catalogue::{CatalogueText, read_files};
 use verdict_config::definition::{ListDefinition, Maintainer};
-use verdict_config::{FromText, ObjectKind};
-use verdict_consensus::lists::is_new_edition;
-use verdict_consensus::{Catalogue, Change, Object};
+use verdict_config::{Faults, FromText, ObjectKind};
+use verdict_consensus::lists::{is_new_edition, note_withdrawn};
+use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
+
+use super::contents::FolderContents;
+use super::{ApplyError, FolderSync, aside};
+
+impl FolderSync {
+    /// Applies the new editions of a refused folder, because a newly listed person must not wait for
+    /// another file. Returns the faults of a cause outside the folder, such as no leader.
+    pub(super) async fn apply_editions(&mut self) -> Result<Option<Faults>, FolderError> {
+        let contents = self.read().await?;
+        let catalogue = self.runtime.log().catalogue();
+
+        let lists: Vec<_> = catalogue.of_kind(ObjectKind::List).collect();
+        for stored in lists {
+            let edition = aside(|| self.find_edition(&contents, &catalogue, stored));
+            let Some((text, change)) = edition else { continue };
+
+            let list = stored.id.name.as_str();
+            match self.propose(&text, vec![change], WATCHED_REASON).await {
+                Ok(revision) => tracing::info!(list, revision, "a new edition is applied alone"),
+                Err(ApplyError { faults, retryable: true }) => return Ok(Some(faults)),
+                Err(ApplyError { faults, .. }) => {
+                    let reason = verdict_config::fault::summary(&faults);
+                    tracing::warn!(list, %reason, "a new edition is refused");
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a list's parsed files, and the put of their edition if that is new.
+    fn find_edition(
+        &self,
+        contents: &FolderContents,
+        catalogue: &Catalogue,
+        stored: &Object,
+    ) -> Option<(CatalogueText, Change)> {
+        let id = &stored.id;
+        stored.list().ok()?.published.as_ref()?;
+
+        // The folder's other files may not parse.
+        let prefix = format!("lists/{}.", id.name);
+        let own = contents.files.iter().filter(|(path, _)| path.starts_with(&prefix));
+        let files = own.map(|(path, bytes)| (path.clone(), bytes.clone())).collect();
+        let text = read_files(&files).ok()?;
+
+        let base = self.agreed.get(&id.to_string()).and_then(|agreed| agreed.base.as_ref());
+        let file = &text.objects.get(id)?.body;
+        let body = take_edition(id, base, file, &stored.json().ok()?)?.to_string();
+        let wanted = ListDefinition::from_text(body.as_bytes()).ok()?;
+        let change = Change::put(id.kind, id.name.as_str(), body).expecting(stored.revision);
+
+        // The base stays while the folder is refused, so only the history shows a withdrawal.
+        let set = ChangeSet::new("edition", WATCHED_REASON, vec![change.clone()]);
+        let is_new = is_new_edition(catalogue, stored, &wanted)
+            && note_withdrawn(catalogue, &set).is_empty();
+        is_new.then_some((text, change))
+    }
+}
 
 /// Takes out of a folder's changes what would alter such entries.
 pub(super) fn keep_facts(catalogue: &Catalogue, changes: &mut Vec<Change>) {

@@ -294,6 +294,18 @@ async fn a_watched_folder_takes_each_import_of_a_day() {
         assert_eq!(list.entries.get(0).unwrap().qualifiers["id"], id.to_string());
         assert_eq!(list.checksum, Some(list.compute_checksum()));
     }
+
+    // An edition waits for no other file.
+    write(&catalogue, "rules/spare.yaml", "rules: [");
+    for (id, name) in [(3, "OKONDA, Lumi"), (4, "MARWITZ, Ilse")] {
+        import(id, name);
+        assert!(matches!(folder.synchronise().await.unwrap(), Synced::Refused(_)));
+        let list = stored(&world, "list/un").await;
+        assert_eq!(list["entries"][0]["qualifiers"]["id"], id.to_string());
+    }
+    std::fs::remove_file(catalogue.join("rules/spare.yaml")).unwrap();
+    let synced = folder.synchronise().await.unwrap();
+    assert!(!matches!(synced, Synced::Refused(_)), "{synced:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

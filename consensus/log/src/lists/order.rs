@@ -78,8 +78,20 @@ pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefin
     if wanted.published != present.published {
         return wanted.published > present.published;
     }
+    !was_stored(catalogue, stored, wanted)
+}
 
-    // Of two editions of one day, the older is the one that the list has had already.
+/// Returns whether a file has an imported edition that another one of the same day has replaced.
+pub(super) fn is_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
+    let Ok(present) = stored.list() else { return false };
+    let checksums = wanted.checksum.as_ref().zip(present.checksum.as_ref());
+    checksums.is_some_and(|(own, last)| own != last)
+        && wanted.published == present.published
+        && was_stored(catalogue, stored, wanted)
+}
+
+/// Returns whether a list has had an edition. Of two editions of one day, that one is the older.
+fn was_stored(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
     let newest = Version::from(stored);
     let is_same_edition = |version: &Version| {
         let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
@@ -88,7 +100,7 @@ pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefin
     };
     let changes: Vec<_> =
         catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref).collect();
-    !choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
 }
 
 /// Returns a list's last import and the changes before it, newest first. They end where a person went back.

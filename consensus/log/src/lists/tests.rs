@@ -69,3 +69,25 @@ fn the_old_reason_marks_an_edition_only_in_an_old_log_entry() {
     assert!(is_marked(OLD_VERSIONS[1]));
     assert!(!is_marked(CLUSTER_VERSION));
 }
+
+#[test]
+fn a_file_cannot_bring_back_an_edition_that_another_file_has_replaced() {
+    let import = |name: &str| {
+        let mut list = ListDefinition::from_text(&edition(name).body.unwrap()).unwrap();
+        list.checksum = Some(list.compute_checksum());
+        Change::put(ObjectKind::List, "l", serde_json::to_string(&list).unwrap())
+    };
+    let mut catalogue = Catalogue::default().at_version(CLUSTER_VERSION);
+    for name in ["morning", "noon"] {
+        let change_set = ChangeSet::new(name, "a file", vec![import(name)]).normalised().unwrap();
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+        let applied = apply(&catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+        catalogue = applied.unwrap().catalogue;
+    }
+
+    let stored = catalogue.find(ObjectKind::List, "l").unwrap();
+    let keep = |name| keep_in_file(&catalogue, stored, &import(name));
+    assert_eq!(keep("morning").unwrap().entries.get(0).unwrap().value, "noon");
+    assert!(keep("noon").is_none());
+    assert!(keep("evening").is_none());
+}

@@ -5,6 +5,7 @@ use verdict_config::definition::{ExperimentDefinition, ExperimentState};
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
+use super::editions::{copy_edition, copy_facts, take_edition};
 use super::{FolderSide, Merged, matches};
 use crate::catalogue_dir::{exported_value, has_foreign_entries, is_applied};
 
@@ -75,6 +76,11 @@ impl FolderObject<'_> {
         if has_facts && let Some((theirs, wanted)) = theirs.as_mut().zip(ours.as_ref()) {
             copy_facts(wanted, theirs);
         }
+        let lists = ours.as_ref().zip(theirs.as_ref());
+        let edition = lists.and_then(|(ours, theirs)| take_edition(id, base, ours, theirs));
+        if edition.is_some() {
+            theirs.clone_from(&edition);
+        }
 
         let side = FolderSide { id, base, value: ours.as_ref() };
         let mut merged = side.merge_with(theirs.as_ref(), &stored);
@@ -90,6 +96,10 @@ impl FolderObject<'_> {
             return None;
         }
 
+        // A merge brings entries of one name together, but the checksum covers their order.
+        if let Some((edition, value)) = edition.as_ref().zip(merged.value.as_mut()) {
+            copy_edition(edition, value);
+        }
         if theirs != present || !merged.is_applied {
             let value = merged.value.as_ref();
             merged.is_applied = value.is_some_and(|value| is_applied(id, value, &stored));
@@ -117,17 +127,6 @@ impl FolderObject<'_> {
             _ => {}
         }
         value
-    }
-}
-
-/// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
-fn copy_facts(from: &Json, to: &mut Json) {
-    let Some(fields) = to.as_object_mut() else { return };
-    for field in ["entries", "published", "checksum", "shrinks_to"] {
-        match from.get(field) {
-            Some(value) => fields.insert(field.to_owned(), value.clone()),
-            None => fields.shift_remove(field),
-        };
     }
 }
 

@@ -10,7 +10,9 @@ use verdict_consensus::{Change, Op};
 use super::bases::{Identity, hash_path};
 use super::exported_defaults::refuse_exported_defaults;
 use super::plan::{Folder, Plan};
-use super::{ApplyArgs, fetch_kinds, promotion, propose, read_catalogue, shapes_files, texts};
+use super::{
+    ApplyArgs, editions, fetch_kinds, promotion, propose, read_catalogue, shapes_files, texts,
+};
 use crate::admin::{changes, models};
 use crate::client::{Client, HttpClient, Response, call_route};
 use crate::drafts::Drafting;
@@ -47,12 +49,31 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
 
     let mut client = arguments.target.connect()?;
     let folder = Folder::open(&mut client, &text, &identity, arguments, output)?;
-    let present = fetch_kinds(&mut client, shapes_files)?;
-    let plan = folder.plan(&mut client, &present, arguments, output)?;
+    let mut present = fetch_kinds(&mut client, shapes_files)?;
+
+    // A publisher's edition goes alone if the rest of the folder becomes a draft, or fails.
+    let mut pending = Vec::new();
+    if !arguments.dry_run {
+        pending = editions::find_new(&text, &folder.bases, &present);
+    }
+    let mut publish_editions = |client: &mut HttpClient| {
+        editions::publish(client, &std::mem::take(&mut pending), &why, output)
+    };
+    let has_published = arguments.as_draft.is_some() && publish_editions(&mut client);
+    if has_published {
+        present = fetch_kinds(&mut client, shapes_files)?;
+    }
+
+    let plan = folder.plan(&mut client, &present, arguments, output).inspect_err(|_| {
+        publish_editions(&mut client);
+    })?;
     if plan.is_empty() {
-        let message = match plan.keeps_learnt {
-            true => "The node keeps what it has learnt. Nothing else differs.",
-            false => "The node says what the folder says already.",
+        let message = if has_published {
+            "Nothing else differs, so no draft is saved."
+        } else if plan.keeps_learnt {
+            "The node keeps what it has learnt. Nothing else differs."
+        } else {
+            "The node says what the folder says already."
         };
         return report_no_changes(&mut client, &plan, message, arguments, output);
     }
@@ -73,7 +94,9 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         staged.push(model.read::<models::ModelFolder>()?.content_hash);
     }
     models::wait_until_loaded(&mut client, &staged, output)?;
-    send(&mut client, &plan, &why, arguments, output)
+    send(&mut client, &plan, &why, arguments, output).inspect_err(|_| {
+        publish_editions(&mut client);
+    })
 }
 
 /// Sends a plan whose models are staged, and prints the result.

@@ -300,6 +300,63 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
 }
 
 #[test]
+fn the_newest_edition_of_a_folder_wins_and_waits_for_nothing() {
+    let team = start(&["eu"], &flow());
+    let root = team.cluster.folder.path();
+    let write = |path: &str, text: &str| std::fs::write(root.join(path), text).unwrap();
+    let import = |id: u32, day: u32, target: &str| {
+        let row = format!("{id},\"FOX, Ann\",\"individual\",\"DEMO\"{}\n", ",-0-".repeat(8));
+        write("sdn.csv", &row);
+        write("alt.csv", &format!("{id},1,\"aka\",\"FOX, Red\",-0-\n"));
+        let line = format!("import sanctions sdn.csv alt.csv --published 2026-03-0{day} {target}");
+        if target.starts_with("--list") {
+            team.text("operator", &line);
+        } else {
+            let arguments: Vec<&str> = line.split(' ').collect();
+            assert!(crate::commands::run(root, "operator", &arguments).status.success());
+        }
+    };
+    let stored = || team.get("viewer", "/v1/objects/list/names")["body"].take();
+    let listed = || stored()["entries"][0]["qualifiers"]["id"].clone();
+    let out = "--out ci/lists/names.csv";
+
+    import(1, 1, "--list names");
+    team.text("operator", "export ci");
+    team.text("operator", "apply ci");
+    import(2, 2, "--list names");
+    import(3, 3, out);
+    team.text("operator", "apply ci");
+    assert_eq!(listed(), "3");
+
+    let paths = ["ci/lists/names.csv", "ci/lists/names.yaml"];
+    let stale = paths.map(|path| std::fs::read_to_string(root.join(path)).unwrap());
+    team.put(&[put("guard", "risk", &json!({ "guard": "risk", "objects": ["rule_set"] }))]);
+    let rules = std::fs::read_to_string(root.join("ci/rules/join.yaml")).unwrap();
+    write("ci/rules/join.yaml", &rules.replace(">= 0.7", ">= 0.8"));
+
+    import(4, 3, out);
+    assert_ne!(team.run("operator", &["apply", "ci"]).code, Some(0));
+    assert_eq!(listed(), "4");
+
+    import(5, 3, out);
+    team.text("operator", "apply ci --as-draft deploy --dry-run");
+    assert_eq!(listed(), "4");
+    team.text("operator", "apply ci --as-draft deploy");
+    assert_eq!(listed(), "5");
+    let draft = team.text("operator", "drafts show deploy");
+    assert!(draft.contains(">= 0.8") && !draft.contains("list names"), "{draft}");
+
+    // A stale clone has an earlier edition of the same day.
+    write("ci/rules/join.yaml", &rules);
+    team.text("operator", "apply ci");
+    write(paths[0], &stale[0]);
+    write(paths[1], &format!("{}owner: ann\n", stale[1]));
+    team.text("operator", "apply ci");
+    assert_eq!(listed(), "5");
+    assert_eq!(stored()["owner"], "ann");
+}
+
+#[test]
 fn monitoring_neither_drops_names_nor_lays_them_open() {
     let team = start(&["eu"], &flow());
     apply(&team, 0, "a", &NAMES[2..], false);
