@@ -4,6 +4,7 @@
 //! data, so that an erasure can reach every backup. A cluster changes only the backups that it owns.
 
 pub(crate) mod adoption;
+mod change_notes;
 pub(crate) mod choice;
 mod holds;
 pub mod jobs;

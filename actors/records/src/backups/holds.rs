@@ -9,9 +9,9 @@ use verdict_config::definition::HoldDefinition;
 use verdict_config::{FromText, ObjectKind, TimestampMs};
 use verdict_consensus::{BackupInfo, Catalogue, Change};
 
+use super::change_notes::{Note, parse_note};
 use super::owners::Owners;
 use super::places::{Places, Step};
-use super::revocations::{Note, parse_note};
 
 pub(super) const FOLDER: &str = "holds/";
 

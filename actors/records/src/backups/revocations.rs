@@ -11,8 +11,8 @@ use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::definition::KeyDefinition;
 use verdict_config::{FromText, ObjectKind};
 use verdict_consensus::{BackupInfo, Catalogue, Change, HistoryEntry, Log, read_backup};
-use verdict_store::Store;
 
+use super::change_notes::{Note, missing_notes, parse_note};
 use super::holds;
 use super::owners::Owners;
 use super::places::{Places, Step, hash_bytes};
@@ -23,13 +23,6 @@ use crate::handle::Agent;
 const FOLDER: &str = "revocations/";
 /// The pause after a failure. The alerts of the archive report a store that is away.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-
-/// The note of one change.
-pub(super) struct Note {
-    /// `REVISION-HASH`.
-    pub name: String,
-    pub content: Vec<u8>,
-}
 
 /// Returns the hash of what a key accepts: an API key, an operator's signature or a group.
 fn fingerprint(body: &[u8]) -> Option<String> {
@@ -90,28 +83,6 @@ impl Places {
         let deletions = keys.map(|key| Change::delete(ObjectKind::Key, key.id.name.as_str()));
         Ok(deletions.chain(self.later_holds(owners, &catalogue, info)?).collect())
     }
-}
-
-/// Returns the author, the revision and the hash in the name of a note's object.
-pub(super) fn parse_note<'a>(folder: &str, object: &'a str) -> Option<(&'a str, u64, &'a str)> {
-    let (cluster_id, name) = object.strip_prefix(folder)?.split_once('/')?;
-    let (revision, hash) = name.split_once('-')?;
-    Some((cluster_id, revision.parse().ok()?, hash))
-}
-
-/// Returns the notes that a folder lacks, each with the name of its object.
-fn missing_notes(store: &Store, folder: &str, mut notes: Vec<Note>) -> Step<Vec<Note>> {
-    if notes.is_empty() {
-        return Ok(notes);
-    }
-
-    let stored = store.list(folder)?;
-    let stored: BTreeSet<&str> = stored.iter().map(|object| object.name.as_str()).collect();
-    for note in &mut notes {
-        note.name.insert_str(0, folder);
-    }
-    notes.retain(|note| !stored.contains(note.name.as_str()));
-    Ok(notes)
 }
 
 fn write_notes(cluster: &Records, catalogue: &Catalogue, after: u64) -> Step<()> {

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use verdict_actors::{Proposal, Proposed, RuntimeError};
+use verdict_actors::{Proposal, Proposed};
 use verdict_api::{
     self as api, ChangeRequest, ObjectChange, ObjectReference, Operation, RollbackRequest,
 };
-use verdict_compiler::acceptance::refuse_harms;
 use verdict_compiler::{CheckReport, ObjectFinding};
 use verdict_config::accepted::{add_to_reason, own_words};
 use verdict_config::flags::relax_flag;
@@ -26,6 +25,7 @@ use verdict_consensus::{
 
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
+use super::proven_harms::refuse_harmful_arms;
 use super::runtime_errors::{problem_of, rejection_problem};
 use super::{Handled, Incoming, Services, SharedServices, body, caller, json, json_with_revision};
 
@@ -36,17 +36,6 @@ pub(super) fn require_reason(why: &str) -> HandlerResult<()> {
         return Err(Problem::new(Code::RequestInvalid, detail));
     }
     Ok(())
-}
-
-/// Rejects a change with the finding `harm_proven`, unless its reason accepts that.
-pub(super) fn require_accepted_harm(id: ObjectId, message: String, why: &str) -> HandlerResult<()> {
-    let finding = ObjectFinding::new(id, "harm_proven", String::new(), message);
-    let faults = refuse_harms(&[finding], why);
-    if faults.is_empty() {
-        return Ok(());
-    }
-    let report = CheckReport { faults, ..CheckReport::default() };
-    Err(problem_of(&RuntimeError::Check(Box::new(report))))
 }
 
 /// Rejects rules and flows with numbers that would lose digits, for example in the input of a test.
@@ -109,7 +98,7 @@ pub(super) async fn plan_and_propose(
         let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
         caller.require_permission(Action::Change(&set))?;
         caller.require_objects(&set, &catalogue)?;
-        Box::pin(super::experiments::refuse_harmful_arms(services, &catalogue, &set)).await?;
+        Box::pin(refuse_harmful_arms(services, &catalogue, &set)).await?;
         let notes = sent.map(|mut sent| lists::keep_facts(&catalogue, &catalogue, &mut sent));
         respond(services, caller, set, notes.unwrap_or_default(), dry_run).await
     };

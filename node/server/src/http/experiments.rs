@@ -3,20 +3,14 @@
 pub(crate) mod exposures;
 pub(crate) mod results;
 
-use std::sync::Arc;
-
 use axum::extract::State;
 use verdict_admin::ExperimentRequest;
 use verdict_api::{self as api, ExperimentVerb, ExperimentVerbRequest};
-use verdict_config::definition::{ExperimentDefinition, ExperimentState};
-use verdict_config::{Code, Fault, FromText, ObjectKind};
-use verdict_consensus::experiments::find_experiment;
-use verdict_consensus::{Catalogue, Change, ChangeSet};
-use verdict_experiment_runs::results::GatheredRun;
+use verdict_config::{Code, Fault};
 
-use super::changes::{parse_value, plan_and_propose, require_accepted_harm, require_reason};
+use super::changes::{parse_value, plan_and_propose, require_reason};
 use super::problem::{HandlerResult, Problem};
-use super::{Handled, Incoming, Services, SharedServices, caller};
+use super::{Handled, Incoming, SharedServices, caller};
 
 /// Applies a verb as one change set. With `dry_run`, it only reports the effect.
 pub(super) async fn post_verb(
@@ -31,47 +25,6 @@ pub(super) async fn post_verb(
     let proposed =
         plan_and_propose(&services, &caller, request.intent(), request.body.dry_run).await;
     proposed.map_err(describe_for_verb)
-}
-
-/// Rejects a planned change set that ships an arm whose guardrail has proven harm.
-pub(super) async fn refuse_harmful_arms(
-    services: &Services,
-    catalogue: &Catalogue,
-    set: &ChangeSet,
-) -> HandlerResult<()> {
-    let Some(features) = &services.features else { return Ok(()) };
-    for change in &set.changes {
-        let Some(arm) = find_shipped_arm(catalogue, change) else { continue };
-        // A retry gets the response of its first attempt.
-        if !catalogue.changes_of_request(&set.request_id).is_empty() {
-            return Ok(());
-        }
-
-        let key = &change.name;
-        let design = services.runtime.serving().experiments.designs.get(key).map(Arc::clone);
-        let Some((design, id)) = design.zip(change.object().ok()) else { continue };
-        let evaluate = |run: GatheredRun| run.result();
-        let result = features.experiments.evaluate_run(&services.runtime, design, evaluate).await?;
-        let Some(guardrail) = result.failed_guardrail(&arm) else { continue };
-
-        let message = format!(
-            "the arm {arm} does harm, as the guardrail {} has proven: ship another arm, or end the \
-             test with `verdict admin experiment stop {key}`",
-            guardrail.metric
-        );
-        require_accepted_harm(id, message, &set.why)?;
-    }
-    Ok(())
-}
-
-/// Returns the arm that a change ships. A later edit of a shipped experiment ships nothing.
-fn find_shipped_arm(catalogue: &Catalogue, change: &Change) -> Option<String> {
-    let text = change.body.as_deref().filter(|_| change.kind == ObjectKind::Experiment)?;
-    let after = ExperimentDefinition::from_text(text).ok()?;
-    let before = find_experiment(catalogue, &change.name)?;
-
-    let ships = after.state == ExperimentState::Shipped && before.state != after.state;
-    after.shipped_arm.filter(|_| ships)
 }
 
 fn split_verb(target: &str) -> HandlerResult<(String, ExperimentVerb)> {

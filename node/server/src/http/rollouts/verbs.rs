@@ -8,10 +8,11 @@ use verdict_config::definition::RolloutAction;
 use verdict_config::settings::Role;
 use verdict_config::{Code, ObjectKind};
 
-use crate::http::changes::{parse_value, plan_and_propose, require_accepted_harm, require_reason};
+use crate::http::changes::{parse_value, plan_and_propose, require_reason};
 use crate::http::experiments::describe_for_verb;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};
+use crate::http::proven_harms::require_accepted_harm;
 use crate::http::{Handled, Incoming, Services, SharedServices, body, caller};
 
 /// The longest answer in bytes. Every key can send one, so the limit of change sets is too high.
