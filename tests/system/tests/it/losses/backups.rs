@@ -265,7 +265,8 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_holds_and_erasures()
         assert_eq!(node.put(1, "key", name, &key).status, 200);
     }
     let hold = |unit: &str| {
-        let hold = json!({ "unit": unit, "reason": unit, "until": "2999-01-01T00:00:00Z" });
+        let hold =
+            json!({ "unit": unit, "reason": unit.to_uppercase(), "until": "2999-01-01T00:00:00Z" });
         assert_eq!(node.post(1, "/v1/holds", &hold).status, 200);
     };
     hold("released");
@@ -314,7 +315,7 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_holds_and_erasures()
     assert_eq!(node.get(1, "/v1/objects/key/leaked").status, 404);
     assert_eq!(node.get(1, "/v1/objects/key/shop").status, 200);
     let holds = node.get(1, "/v1/holds").body["holds"].take();
-    assert!(holds[0]["reason"] == "later" && holds[1].is_null(), "{holds}");
+    assert!(holds[0]["reason"] == "LATER" && holds[1].is_null(), "{holds}");
     assert!(log_in("4111", "new@example.com").is_string());
     assert_eq!(log_in("5500", "new@example.com"), Json::Null);
 }

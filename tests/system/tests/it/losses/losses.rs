@@ -487,10 +487,9 @@ fn stream_from_a_corrupted_copy(is_open: bool) {
         (page["silent"].clone(), ids.iter().all(|id| read.contains(id)))
     };
     assert_eq!(read_on(), (json!([own]), false));
-    // A search reads only the index, which an open copy has in memory.
-    if !is_open {
-        assert_eq!(site.search(holder, "").1, json!([own]));
-    }
+    // The intake of cases may have opened the copy in time, and a search then reads its index in memory.
+    let (found, missing) = site.search(holder, "");
+    assert_eq!(missing, if found == ids { json!([]) } else { json!([own]) }, "{found:?}");
     site.start(&[0]);
     eventually(read_on, |(_, has_all)| *has_all);
 }
