@@ -260,7 +260,7 @@ pub const PLACE_HOLD: Typed<(), HoldRequest, Applied> = Route::post(
 .whole_scope(Role::Operator)
 .body()
 .returns("The hold is placed. The name of its object is the unit's hash.")
-.refuses(&[409, 422]);
+.refuses(&[422]);
 
 /// The release of a hold.
 pub const RELEASE_HOLD: Typed<ReleaseParameters, (), Applied> =

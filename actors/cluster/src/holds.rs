@@ -32,7 +32,7 @@ pub fn unit_hash(runtime: &Handle, unit: &str) -> Result<String, ClusterError> {
 /// Returns the holds of a catalogue, or only the one with a hash.
 #[must_use]
 pub fn list(runtime: &Handle, catalogue: &Catalogue, hash: Option<&str>) -> Vec<Hold> {
-    let read = |object: &Object| {
+    let describe = |object: &Object| {
         let hold: HoldDefinition = object.parse().ok()?;
         let active = is_active(&**runtime.log(), &hold);
         let HoldDefinition { reason, author, until } = hold;
@@ -40,32 +40,23 @@ pub fn list(runtime: &Handle, catalogue: &Catalogue, hash: Option<&str>) -> Vec<
     };
     let holds = catalogue.of_kind(ObjectKind::Hold);
     let wanted = holds.filter(|object| hash.is_none_or(|hash| object.id.name.as_str() == hash));
-    wanted.filter_map(|object| read(object)).collect()
+    wanted.filter_map(|object| describe(object)).collect()
 }
 
 /// Returns the change set that places a hold.
 ///
 /// # Errors
-/// The unit has a hold that ends later, or those of [`unit_hash`].
+/// Those of [`unit_hash`].
 pub fn place(
     runtime: &Handle,
     request: HoldRequest,
     author: &str,
 ) -> Result<ChangeSet, ClusterError> {
     let HoldRequest { unit, reason, until } = request;
-    let hash = unit_hash(runtime, &unit)?;
-
-    // A unit has one hold, so a short one for a dispute would replace that of an investigation.
-    let present = list(runtime, &runtime.log().catalogue(), Some(&hash)).pop();
-    if let Some(longer) = present.filter(|hold| hold.active && hold.until > until) {
-        let detail = format!("{}. To shorten that hold, release it first.", describe(&longer));
-        return Err(ClusterError::new(Code::UnitHeld, detail, false));
-    }
-
     let reason = verdict_config::personal::redact(&reason);
     let hold = HoldDefinition { reason, author: author.to_owned(), until };
     let body = serde_json::to_string(&hold).unwrap_or_default();
-    let change = Change::put(ObjectKind::Hold, hash, body);
+    let change = Change::put(ObjectKind::Hold, unit_hash(runtime, &unit)?, body);
     Ok(ChangeSet::new(ulid::Ulid::generate().to_string(), hold.reason, vec![change]))
 }
 
@@ -104,11 +95,10 @@ pub async fn check_erasure(runtime: &Handle, unit: &str) -> Result<(), ClusterEr
     let Ok(hash) = unit_hash(runtime, unit) else { return Ok(()) };
     match list(runtime, &catalogue, Some(&hash)).pop().filter(|hold| hold.active) {
         None => Ok(()),
-        Some(hold) => Err(ClusterError::new(Code::UnitHeld, describe(&hold), false)),
+        Some(Hold { reason, author, until, .. }) => {
+            let detail =
+                format!("The unit has a hold until {until}, which {author} placed: {reason}");
+            Err(ClusterError::new(Code::UnitHeld, detail, false))
+        }
     }
-}
-
-fn describe(hold: &Hold) -> String {
-    let Hold { reason, author, until, .. } = hold;
-    format!("The unit has a hold until {until}, which {author} placed: {reason}")
 }

@@ -83,7 +83,10 @@ fn a_unit_is_shown_held_released_and_erased() {
     assert_eq!((&held["hold"]["active"], &held["decisions"]), (&json!(true), &view["decisions"]));
 
     let shorter = json!({"unit": UNIT, "reason": "dispute", "until": "2998-01-01T00:00:00Z"});
-    assert_eq!(node.post("/v1/holds", &shorter).json()["code"], "VD0413");
+    assert_eq!(node.post("/v1/holds", &shorter).json()["code"], "VD0618");
+    let shorten =
+        ["decisions", "--url", &node.address, "hold", UNIT, "--for=2w", "--reason=appeal"];
+    assert_eq!(run(&node.folder, KEY, &shorten).status.code(), Some(3));
 
     let commands: [&[&str]; 4] = [
         &["release", UNIT],
