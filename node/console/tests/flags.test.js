@@ -137,7 +137,7 @@ function testFlags(prepare) {
   });
 
   test("a forced step of a rollout says who ended it, and when", async () => {
-    const levels = { medium: 300, high: 550, critical: 790 };
+    const levels = { medium: 0.02, high: 0.11, critical: 0.8 };
     await put("rollout", "stricter", {
       rollout: "stricter",
       flow: "payment",

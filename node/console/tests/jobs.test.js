@@ -123,7 +123,9 @@ const JOBS = {
       await sees(page, /^\d+ payments? with this/);
       if (turn === 20) break;
       seen.push(page.url().split("/").at(-1));
-      await page.keyboard.press("2");
+      // A case with an open sanctions hit cannot be accepted, so it becomes unclear.
+      const { sanctions_hit } = await api(`cases/${seen.at(-1)}`);
+      await page.keyboard.press(sanctions_hit ? "3" : "2");
       await page.keyboard.press("Enter");
     }
     await eventually(async () => (await api("queues/payments")).resolved === 20, "20 resolutions");
@@ -251,7 +253,7 @@ const JOBS = {
 };
 
 async function downloadWithScope() {
-  const page = await as("analyst", `/decisions?field.card_id=${CARD}&amount_min=61&order=largest`);
+  const page = await as("analyst", `/decisions?flow=payment&field.card_id=${CARD}&amount_min=61&order=largest`);
   await sees(page, "Your session has ended");
   await pay({ amount: 1 });
   await pay({ amount: 70 });
@@ -279,7 +281,10 @@ async function mergeAfterRollback() {
   const { content } = (await api("drafts/theirs", { why: "theirs", changes })).draft;
   await api("drafts/theirs/publish", { content, emergency: "a test" });
   const page = await as("lead", `/drafts/${name}`);
-  await confirm(page, "Merge into a new draft");
+  await confirm(page, "Merge into a new draft", "Merge into a new draft", async (dialog) => {
+    await button(dialog, "Merge into a new draft").click();
+    await dialog.getByLabel("Accept the finding withdrawn_challenger").check();
+  });
   await sees(page, "must approve it");
   const merged = (await api(page.url().split("#/")[1].split("?")[0])).draft.changes.find(
     (it) => it.kind === "rule_set",
@@ -315,7 +320,17 @@ async function maintainList() {
   assert.match(await row.innerText(), /editor@example.com\s+a test/);
   await check(page);
 
-  await confirm(page, "Remove", "Remove", withReason);
+  // The removal weakens a guarded rule, so it becomes a draft.
+  await confirm(page, "Remove", "Save as a draft", async (dialog) => {
+    await withReason(dialog);
+    await button(dialog, "Remove").click();
+  });
+  await sees(page, "must approve it");
+  const draft = page.url().split("#/")[1].split("?")[0];
+  await api(`${draft}/publish`, { content: (await api(draft)).draft.content, emergency: "a test" });
+
+  await as("editor", "/rules/list/blocked_devices");
+  await sees(page, "Reviewers maintain this list");
   await row.waitFor({ state: "detached" });
 }
 
