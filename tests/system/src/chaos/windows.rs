@@ -13,8 +13,8 @@ use super::catalogue::put;
 pub const FLOW: &str = "charge";
 /// The flow whose window is over `ever`, by a key of two fields.
 pub const LONG_FLOW: &str = "long-charge";
-/// Payments of a card. Their sum fits into 60 bits.
-pub const POSITIONS: u8 = 30;
+/// Payments of a card. Their sum stays below 13 digits, which a node could redact as a card number.
+pub const POSITIONS: u8 = 19;
 /// The age up to which a payment is in the window, whatever its buckets are.
 pub const COUNTED_US: u64 = 40_000_000;
 

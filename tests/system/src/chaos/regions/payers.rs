@@ -16,9 +16,8 @@ use super::{Card, METRIC, Payment, Reading, Report, card_name, is_permanent};
 use crate::chaos::history::Record;
 use crate::chaos::http::{ApiRequest, RequestError};
 use crate::chaos::load::ClientContext;
+use crate::chaos::windows::POSITIONS;
 
-/// Payments of a card. Their sum fits into 60 bits.
-const POSITIONS: u8 = 30;
 /// Most attempts of a payment, so that no digit of a sum can overflow.
 const ATTEMPTS_MAX: usize = 3;
 /// Cards of a flow that are in use at once. Each is used half as often as the one before, so that
