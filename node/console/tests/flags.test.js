@@ -137,7 +137,10 @@ function testFlags(prepare) {
   });
 
   test("a forced step of a rollout says who ended it, and when", async () => {
-    const levels = { medium: 0.02, high: 0.11, critical: 0.8 };
+    const hasProbabilities = (await stored("flow/payment")).score.levels.high < 1;
+    const levels = hasProbabilities
+      ? { medium: 0.02, high: 0.11, critical: 0.8 }
+      : { medium: 300, high: 550, critical: 790 };
     await put("rollout", "stricter", {
       rollout: "stricter",
       flow: "payment",
