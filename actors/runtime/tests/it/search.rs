@@ -227,6 +227,9 @@ async fn compare_with_recount(interval_ms: i64) {
     assert_eq!(ids(handle, good()).await.as_array().unwrap().len(), 4);
     handle.outcomes().erase_unit("c").await.unwrap();
     assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
+    let is_scrubbed = || handle.journals().current().unscrubbed_units().is_empty();
+    until("the files have lost the unit", is_scrubbed).await;
+    assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
     compact(handle).await;
     assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
     let all = found(handle, Search::default(), true, View::Input).await;

@@ -282,7 +282,8 @@ fn restrict(core: &RuntimeCore, query: &mut SearchQuery, reader: &Reader) -> Lef
 fn find(core: &RuntimeCore, search: &Search) -> Result<Page, RuntimeError> {
     let (journal, mut query, mut hits) =
         (&core.recording.journal, search.query.clone(), Vec::new());
-    query.reads_traits = search.fate != FateFilter::default();
+    // A label depends on the row's tags, such as that of an erasure.
+    query.reads_traits = search.reads_outcomes() || search.fate != FateFilter::default();
     let labels = if search.reads_outcomes() {
         Some(Labels::gather(core, &query)?)
     } else {
