@@ -230,7 +230,7 @@ describe("on a flow from quickstart", () => {
 
     const page = await open("reviewer", "/");
     await page.getByRole("link", { name: /overdue$/ }).click();
-    await page.getByRole("row", { name: new RegExp(`^Case ${id} pan ~`) }).waitFor();
+    await page.getByRole("row", { name: new RegExp(`^Case ${id} pan-c`) }).waitFor();
     // The model may have sent a stranger to review, too.
     const { open: waiting } = (await api("/v1/queues/payment")).backlog;
     await page.keyboard.press("n");
