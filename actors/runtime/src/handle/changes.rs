@@ -345,7 +345,6 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.refuse(&put);
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
         report.findings.extend(tested_rules::find(&catalogue, &change_set.changes));
-        report.findings.extend(outside::shortened_holds(core, &catalogue, &change_set.changes));
         report.findings.extend(watches::forced_watch(&change_set));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if let Some(state) = &compilation.state {
