@@ -3,6 +3,7 @@
 //! A label is a function of the outcomes before a place in the journal. A reader that moves this
 //! place computes the label before and after, so it stores no label of a single decision.
 
+mod classes;
 mod feed;
 mod sampler;
 
@@ -21,6 +22,7 @@ use verdict_experiments::reopenings::is_withdrawn;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, PlacedOutcome};
 use verdict_labels::fate::{Facts, SilenceMeans, Waiver};
 
+pub use classes::ClassLabel;
 pub use feed::{LabelBatch, LabelFeed, LabelledDecision, PositiveLabel};
 
 /// The most units whose outcomes a reader keeps.
@@ -269,7 +271,9 @@ impl Outcomes {
             .map(|(_, outcome)| outcome);
 
         // A reviewer's code goes before a reported text.
-        let class = self.find_code(counts).or(deciding).and_then(text_of);
+        let number = deciding.and_then(|found| label.class_in(found.event.name, found.event.value));
+        let number = number.filter(|class| class.is_certain).map(|class| class.hash);
+        let class = self.find_code(counts).or(deciding).and_then(text_of).or(number);
 
         let value = facts.fate().label();
         let truth = value.map(|value| Truth { positive: value == LabelValue::Positive, class });

@@ -50,6 +50,17 @@ struct Rule {
     name: TextHash,
     values: Vec<OutcomeValue>,
     means: LabelValue,
+    #[serde(skip)]
+    may_name_classes: bool,
+}
+
+/// The class that a reported outcome or a reviewer names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NamedClass {
+    /// The hash of its name.
+    pub hash: TextHash,
+    /// Whether the value can only be a class. Otherwise it is one only for a model that has it.
+    pub is_certain: bool,
 }
 
 impl Rule {
@@ -83,6 +94,7 @@ impl Label {
             name: TextHash::new(&rule.outcome),
             values: rule.values.iter().filter_map(OutcomeValue::from_json).collect(),
             means: rule.means,
+            may_name_classes: rule.may_name_classes(),
         };
         let proofs = definition.outcomes.iter().filter(|rule| rule.proves_passage());
         let stops = definition.stops.iter().map(|stop| Stop {
@@ -107,6 +119,7 @@ impl Label {
             name: TextHash::new(RESOLUTION_OUTCOME),
             values: vec![OutcomeValue::Number(value)],
             means,
+            may_name_classes: false,
         };
         Self {
             rules: Vec::new(),
@@ -195,6 +208,30 @@ impl Label {
     #[must_use]
     pub fn is_positive(&self, name: TextHash, value: OutcomeValue) -> bool {
         self.value_of(self.rank(name, value)) == Some(LabelValue::Positive)
+    }
+
+    /// Returns whether the label has an outcome whose values may be any classes.
+    #[must_use]
+    pub fn may_name_classes(&self) -> bool {
+        self.rules.iter().any(|rule| rule.may_name_classes)
+    }
+
+    /// Returns the class that a reported outcome names. The number 54 names the class `54`, because
+    /// files do not tell codes from numbers.
+    #[must_use]
+    pub fn class_in(&self, name: TextHash, value: OutcomeValue) -> Option<NamedClass> {
+        let rule = self.rules.iter().find(|rule| rule.matches(name, value))?;
+        match value {
+            OutcomeValue::Text(hash) => {
+                Some(NamedClass { hash, is_certain: rule.may_name_classes })
+            }
+            OutcomeValue::Number(number) if rule.may_name_classes && number.fract() == 0.0 => {
+                // The number 1 is also `true`, and the label of a risk may report amounts.
+                let is_certain = number > 1.0 && self.silence == Silence::Unknown;
+                Some(NamedClass { hash: TextHash::new(&number.to_string()), is_certain })
+            }
+            OutcomeValue::Number(_) => None,
+        }
     }
 
     fn all_rules(&self) -> impl Iterator<Item = &Rule> {

@@ -4,10 +4,12 @@
 //! stop it, and a chargeback may follow months later. Every report and training set asks
 //! [`fate::Facts::fate`], so that they all count a payment alike.
 
+pub mod accuracy;
 pub mod delays;
 pub mod enforcement;
 pub mod estimate;
 pub mod fate;
+pub mod origin;
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use verdict_compiler::ServingState;
 use verdict_config::Code;
 use verdict_config::definition::{
     CODE_OUTCOME, LabelDefinition, NOTE_OUTCOME, REOPENING_OUTCOME, RESOLUTION_OUTCOME,
+    SAMPLE_OUTCOME,
 };
 use verdict_config::settings::Role;
 use verdict_consensus::Denied;
@@ -23,7 +24,8 @@ impl Caller {
         state: &ServingState,
         mut names: impl Iterator<Item = &'a str> + Clone,
     ) -> Result<(), Denied> {
-        let reserved = [RESOLUTION_OUTCOME, NOTE_OUTCOME, CODE_OUTCOME, REOPENING_OUTCOME];
+        let reserved =
+            [RESOLUTION_OUTCOME, NOTE_OUTCOME, CODE_OUTCOME, SAMPLE_OUTCOME, REOPENING_OUTCOME];
         if let Some(name) = names.clone().find(|name| reserved.contains(name)) {
             let detail = format!("Only cases add the outcome {name:?}. Nothing was recorded.");
             return Err(Denied::new(Code::OutcomeInvalid, detail));

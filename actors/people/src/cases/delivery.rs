@@ -16,7 +16,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, watch_step};
 use verdict_config::definition::{
     CODE_OUTCOME, ListEntries, ListEntry, ListPatch, REOPENING_OUTCOME, RESOLUTION_OUTCOME,
-    ReviewLabel,
+    ReviewLabel, SAMPLE_OUTCOME,
 };
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
@@ -351,7 +351,17 @@ fn outcomes_of(case: &Case) -> Vec<NewOutcomeInput> {
         Some(NewOutcomeInput { id, value, metric: CODE_OUTCOME.to_owned(), ..outcome(decision) })
     };
     let labelled = case.decisions.iter().filter(|_| review.label != ReviewLabel::Unknown);
-    labelled.map(outcome).chain(case.decisions.iter().filter_map(with_code)).collect()
+    let sampled = case.decisions.iter().filter(|_| case.sampled && review.code.is_some());
+    let mark = |decision: &String| NewOutcomeInput {
+        id: format!("sampled-{}-{decision}", case.id),
+        metric: SAMPLE_OUTCOME.to_owned(),
+        value: true.into(),
+        ..outcome(decision)
+    };
+
+    // The mark goes first, so that no reader takes the code for a correction.
+    let codes = sampled.map(mark).chain(case.decisions.iter().filter_map(with_code));
+    labelled.map(outcome).chain(codes).collect()
 }
 
 async fn record_outcomes(

@@ -20,7 +20,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("history", "config decisions html labels rules stats windows"),
     ("html", ""),
     ("kernels", ""),
-    ("labels", "config"),
+    ("labels", "config stats"),
     ("learning", "config drift engines labels stats suites training"),
     ("monitoring", "config drift html labels stats"),
     ("rollouts", "config stats"),

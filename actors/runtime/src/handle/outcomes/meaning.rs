@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use verdict_config::definition::{
     CODE_OUTCOME, MetricDefinition, MetricType, REOPENING_OUTCOME, RESOLUTION_OUTCOME,
+    SAMPLE_OUTCOME,
 };
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_experiments::event::OutcomeValue;
@@ -114,7 +115,8 @@ pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> 
                 source.outcome.as_ref().is_some_and(|name| takes(name, values))
             })
     };
-    [RESOLUTION_OUTCOME, CODE_OUTCOME, REOPENING_OUTCOME].contains(&outcome.metric.as_str())
+    [RESOLUTION_OUTCOME, CODE_OUTCOME, SAMPLE_OUTCOME, REOPENING_OUTCOME]
+        .contains(&outcome.metric.as_str())
         || rules.any(|rule| takes(&rule.outcome, &rule.values))
         || stops.any(|stop| {
             takes(&stop.outcome, &stop.values) || takes(&stop.outcome, &[PASSED.into()])

@@ -13,6 +13,8 @@ use crate::{Date, Faults};
 pub const RESOLUTION_OUTCOME: &str = "verdict:resolution";
 /// The `metric` of the outcome with the class that a reviewer gave.
 pub const CODE_OUTCOME: &str = "verdict:code";
+/// The `metric` of the outcome that comes with the code of a case that a random draw has opened.
+pub const SAMPLE_OUTCOME: &str = "verdict:sampled";
 /// The `metric` of the outcome that a reopened case adds. Its value is the time of the resolution that
 /// it takes back, in milliseconds.
 pub const REOPENING_OUTCOME: &str = "verdict:reopening";
@@ -143,6 +145,12 @@ impl LabelRule {
         let name = self.outcome.to_ascii_lowercase().replace(['_', '-'], "");
         let is_chargeback = CHARGEBACK_WORDS.iter().any(|word| name.contains(word));
         self.went_through.unwrap_or(is_chargeback && self.means == LabelValue::Positive)
+    }
+
+    /// Returns whether every text of a matching outcome may be the name of a class.
+    #[must_use]
+    pub fn may_name_classes(&self) -> bool {
+        self.values.is_empty() && !self.proves_passage()
     }
 
     /// Returns whether this entry matches every outcome that another one matches.
