@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use verdict_config::definition::EnsembleDefinition;
 use verdict_config::flags::{FlagSet, VariantReach};
+use verdict_config::name_suggestions::suggest_name;
 
 use super::{Choice, CompiledFlow, FlowModel, Selection};
 use crate::stage::Stage;
@@ -15,7 +16,7 @@ use crate::stage::Stage;
 /// A model whose columns do not fit the flow's fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Incompatibility {
-    /// One message per column.
+    /// One message per column, with advice.
     pub messages: Vec<String>,
     /// All messages as one text for the response.
     pub detail: Arc<str>,
@@ -23,13 +24,22 @@ pub(crate) struct Incompatibility {
 
 /// Maximum number of columns in the response.
 const COLUMNS_SHOWN: usize = 8;
+/// The end of the message about a column that the flow lacks.
+pub(super) const NO_SUCH_COLUMN: &str = "of that name";
+const COLUMN_ADVICE: &str = ": add that field, or import the model with --columns and a file that \
+    names your fields, such as {\"columns\": [\"description\"]}";
 
 impl Incompatibility {
-    pub(crate) fn new(messages: Vec<String>) -> Self {
+    pub(crate) fn new(mut messages: Vec<String>) -> Self {
         let mut detail =
             messages.iter().take(COLUMNS_SHOWN).cloned().collect::<Vec<_>>().join("; ");
         if let Some(more @ 1..) = messages.len().checked_sub(COLUMNS_SHOWN) {
             detail.push_str(&format!("; and {more} columns more"));
+        }
+
+        // The detail gets no advice, because a replay compares it with the recorded one.
+        for message in messages.iter_mut().filter(|message| message.ends_with(NO_SUCH_COLUMN)) {
+            message.push_str(COLUMN_ADVICE);
         }
         Self { messages, detail: detail.into() }
     }
@@ -141,7 +151,17 @@ impl CompiledFlow {
         match (self.models.get(name), self.incompatibilities.get(name)) {
             (Some(model), _) => self.incompatibility(model, stage).into_iter().collect(),
             (None, Some(misfit)) => misfit.messages.clone(),
-            (None, None) => vec![format!("there is no model {name}")],
+            (None, None) => vec![self.describe_absent_model(name)],
+        }
+    }
+
+    fn describe_absent_model(&self, name: &str) -> String {
+        let known = self.models.keys().chain(self.incompatibilities.keys());
+        match suggest_name(name, known.map(String::as_str)) {
+            Some(near) => format!("there is no model {name}; did you mean {near}?"),
+            None => format!(
+                "there is no model {name}: correct the variant, or add the model with `verdict model push`"
+            ),
         }
     }
 

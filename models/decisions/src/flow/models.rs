@@ -8,6 +8,7 @@ use verdict_config::{FieldType, TimestampMs, Value};
 use verdict_rules::FeatureSet;
 
 use super::columns::{self, ColumnSource, FlowColumn};
+use super::compatibility::NO_SUCH_COLUMN;
 use crate::dependencies::ModelInterface;
 
 /// Windows are young until they have a quarter of the past that they had in training. The first rows
@@ -63,7 +64,7 @@ impl FlowModel {
         for column in &interface.columns {
             match columns::find(sources, &column.name) {
                 None => faults.push(format!(
-                    "model {} reads the column {:?}, but the flow has no {kinds} of that name",
+                    "model {} reads the column {:?}, but the flow has no {kinds} {NO_SUCH_COLUMN}",
                     interface.name, column.name
                 )),
                 Some(found) if !fits(column.kind, found.field_type) => faults.push(format!(

@@ -51,9 +51,10 @@ fn a_flag_that_can_select_an_incompatible_model_is_found() {
         }
     };
     check("coded", true, split("next"), &["coded", "\"country\"", "a number", "symbol"]);
-    check("foreign", true, split("next"), &["foreign", "\"postcode\""]);
+    check("foreign", true, split("next"), &["foreign", "\"postcode\"", "--columns"]);
     check("classes", true, split("next"), &["classes", "\"bad\""]);
-    check("nobody", true, split("next"), &["there is no model nobody"]);
+    check("nobody", true, split("next"), &["there is no model nobody: correct the variant"]);
+    check("risks", true, split("next"), &["there is no model risks; did you mean risk?"]);
     check("coded", false, json!({}), &["nothing can choose"]);
     assert_eq!(misfits(&by_flag(json!({"on": "risk", "off": "none"}), json!({}))), []);
     let shadow = json!({"on": {"model": "risk", "shadow": ["coded"]}});

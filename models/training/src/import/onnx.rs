@@ -55,7 +55,7 @@ pub fn import(
     let mut binding = Binding { input, output: output.to_owned(), meaning: OutputForm::Logits };
     let bound = BoundGraph::new(&file, &binding, &manifest, files)?;
     // The longest text shows whether every text fits the budget and the table of positions.
-    let trials = [bound.try_row(1)?.0, bound.try_row(if is_encoder { i16::MAX } else { 0 })?.0];
+    let trials = [bound.try_row(1)?.0, try_second_row(&bound, is_encoder)?];
     let has_tokens = is_encoder && trials[0].shape().len() == 3;
     let has_vectors = has_tokens || VECTOR_NAMES.iter().any(|part| output.contains(part));
     if !has_tokens && trials[0].data().len() != trials[1].data().len() {
@@ -125,6 +125,18 @@ pub fn import(
     let engine = OnnxModel::new(bound, binding.meaning, &manifest, own)?;
     let model = Model::new(manifest, engine);
     Ok(Imported { model, notes })
+}
+
+/// Runs a row of zeros, or the longest text. A short text has run, so the length causes a failure.
+fn try_second_row(bound: &BoundGraph, is_encoder: bool) -> Result<Tensor, NeuralError> {
+    match bound.try_row(if is_encoder { i16::MAX } else { 0 }) {
+        Ok((output, _)) => Ok(output),
+        Err(NeuralError::Folder { detail, .. }) if is_encoder => Err(invalid(format!(
+            "the graph cannot read a text of the full length ({detail}): give a lower \
+             --max-tokens, such as 512 or 128"
+        ))),
+        Err(error) => Err(error),
+    }
 }
 
 fn choose_output<'a>(

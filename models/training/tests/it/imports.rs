@@ -103,6 +103,9 @@ fn graphs_of_encoders_equal_pytorch() {
         let options = ImportOptions { task, ..ImportOptions::default() };
         assert_refused(import(&folder, &options), "put its tokenizer.json beside it");
         folder.extend(files("encoders/tokenizer.json"));
+        let mut too_long = ImportOptions { task, ..ImportOptions::default() };
+        too_long.encoder.max_tokens = Some(512);
+        assert_refused(import(&folder, &too_long), "give a lower --max-tokens");
         let mut imported = import(&folder, &options).unwrap();
         let golden = text("encoders/golden.csv");
         assert_eq!(verify(&mut imported, &golden), Ok(6));
