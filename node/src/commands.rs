@@ -63,7 +63,7 @@ enum Command {
     /// Start a node on this machine with everything embedded.
     #[command(after_help = "Example: verdict dev --catalogue ./catalogue")]
     Dev(node::DevArgs),
-    /// Go from files of past payments to a trained flow on a node in shadow mode.
+    /// Go from past payments, or from labelled texts, to a trained flow on a node.
     #[command(after_help = quickstart::HELP)]
     Quickstart(Box<quickstart::QuickstartArgs>),
     /// Start a node from a settings file.

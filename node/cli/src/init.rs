@@ -1,5 +1,6 @@
 //! The command `init`, which writes a first catalogue for a file of past decisions.
 
+pub mod classifier;
 mod description;
 mod files;
 mod folder;

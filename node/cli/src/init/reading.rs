@@ -156,7 +156,10 @@ fn check_words(
             BTreeMap::from([(HISTORY_FILE.to_owned(), description::write(description, dir)?)]);
         folder::write(dir, &files, output)?;
     }
-    Err(Failure::new(format!("no row has a positive label. {advice}")))
+    Err(Failure::new(format!(
+        "no row has a positive label. {advice}. If the words are the classes of texts, run `verdict \
+         quickstart` with --text COLUMN in a new folder"
+    )))
 }
 
 impl Found {

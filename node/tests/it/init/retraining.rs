@@ -37,8 +37,9 @@ fn a_generated_flow_takes_a_score_and_gets_what_its_loop_needs() {
     let folder = history();
     let folder = folder.path();
     let train = format!("{TRAIN} {TABLE}");
-    assert_refused(folder, &format!("{train} --learning"), "has no label");
+    assert_refused(folder, &format!("{train} --learning"), "run `verdict quickstart");
     succeed(folder, &train);
+    assert_refused(folder, &format!("{train} --learning"), "has no label");
 
     let path = folder.join("c/flows/payment.yaml");
     let flow = fs::read_to_string(&path).unwrap().replace("need: optional", "sensitive: true");

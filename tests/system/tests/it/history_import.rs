@@ -205,9 +205,14 @@ fn an_estimate_needs_labels_with_times_and_adds_what_an_old_export_lacks() {
 }
 
 /// Runs `quickstart` until a line has a text, and returns the process with its output so far.
-fn quickstart_until(folder: &Path, addresses: &[String; 3], text: &str) -> (Process, String) {
+fn quickstart_until(
+    folder: &Path,
+    files: &str,
+    addresses: &[String; 3],
+    text: &str,
+) -> (Process, String) {
     let mut command = Command::new(VERDICT);
-    command.args("quickstart shop --data payments.csv --outcomes chargebacks.csv".split(' '));
+    command.args(["quickstart", "shop"]).args(files.split(' '));
     let settings = ["http.address", "cluster.peer_address", "admin.address"];
     for (setting, address) in settings.iter().zip(addresses) {
         command.args(["--set", &format!("{setting}={address}")]);
@@ -241,10 +246,12 @@ fn an_interrupted_quickstart_continues_and_prints_a_request_that_works() {
     write_files(folder.path(), &[("payments.csv", &payments), ("chargebacks.csv", &chargebacks)]);
 
     let addresses = reserve_addresses();
+    let files = "--data payments.csv --outcomes chargebacks.csv";
     for step in ["== verdict train", "== verdict import history"] {
-        drop(quickstart_until(folder.path(), &addresses, step));
+        drop(quickstart_until(folder.path(), files, &addresses, step));
     }
-    let (_node, printed) = quickstart_until(folder.path(), &addresses, "verdict readiness payment");
+    let (_node, printed) =
+        quickstart_until(folder.path(), files, &addresses, "verdict readiness payment");
     assert!(printed.contains("/ui#token=") && !printed.contains("== verdict train"), "{printed}");
 
     assert!(folder.path().join("shop/learning/risk.yaml").is_file());
@@ -260,4 +267,43 @@ fn an_interrupted_quickstart_continues_and_prints_a_request_that_works() {
     let mut counts = ureq::get(url).header("X-API-Key", key.trim()).call().unwrap();
     let counts: Json = serde_json::from_str(&counts.body_mut().read_to_string().unwrap()).unwrap();
     assert_eq!(counts["total"]["count"], 600, "{counts}");
+}
+
+#[test]
+fn quickstart_serves_a_table_of_texts_also_after_a_failed_training() {
+    let trades = [["farm", "grows wheat"], ["shop", "sells shoes"], ["cafe", "serves coffee"]];
+    let mut businesses = "What it does,sector\n".to_owned();
+    for row in 0..150 {
+        let [sector, activity] = trades[row % 3];
+        businesses += &format!("{activity} since {},{sector}\n", 1850 + row);
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_files(folder, &[("businesses.csv", &businesses)]);
+    let verdict = |line: &str| run(folder, KEY, &line.split(' ').collect::<Vec<_>>());
+
+    let files = "--data businesses.csv --label sector";
+    let failed = verdict(&format!("quickstart shop {files} --encoder ./absent"));
+    assert!(!failed.status.success() && !folder.join("shop/flows").exists(), "{failed:?}");
+
+    let addresses = reserve_addresses();
+    drop(quickstart_until(folder, files, &addresses, "verdict cases next sector"));
+    let (_node, printed) = quickstart_until(folder, files, &addresses, "verdict cases next sector");
+    assert!(!printed.contains("== verdict"), "{printed}");
+
+    let curl = printed.lines().find(|line| line.contains("curl ")).unwrap();
+    let response = Command::new("sh").args(["-c", curl]).output().unwrap();
+    let decision: Json = serde_json::from_slice(&response.stdout).unwrap();
+    assert!(decision["classification"]["label"].is_string(), "{decision}");
+    assert_eq!(decision["flags"]["sector-model"], "model", "{decision}");
+
+    for line in
+        ["check shop", "model test shop/models/sector --suite shop/suites/sector-model.yaml"]
+    {
+        let output = verdict(line);
+        assert!(output.status.success(), "{output:?}");
+    }
+    for file in ["learning/sector.yaml", "labels/sector.yaml", "queues/sector.yaml"] {
+        assert!(folder.join("shop").join(file).is_file(), "{file}");
+    }
 }

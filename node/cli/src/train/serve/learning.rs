@@ -40,7 +40,16 @@ impl ServingFlow {
         if manifest.task != ModelTask::Classification {
             return Err(Failure::new("--learning needs a model that learns labels: leave it out"));
         }
-        if self.existing.as_ref().is_none_or(|flow| flow.label.is_none()) {
+        let Some(flow) = &self.existing else {
+            return Err(Failure::new(format!(
+                "--learning needs a flow with a label, and {} has no flow {} yet: run `verdict \
+                 quickstart DIR --data FILE --label COLUMN`, which writes both and trains the model, \
+                 or leave --learning out",
+                self.dir.display(),
+                self.flow
+            )));
+        };
+        if flow.label.is_none() {
             return Err(Failure::new(format!(
                 "--learning needs the outcomes of decisions, and the flow {} has no label: write \
                  `label: NAME` in it and the file labels/NAME.yaml, or begin with `verdict init`",
