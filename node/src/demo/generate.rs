@@ -103,6 +103,12 @@ pub fn history_files(seed: u64) -> [(&'static str, String); 2] {
     [("payments.csv", payments), ("chargebacks.csv", chargebacks)]
 }
 
+/// Returns descriptions of businesses with their true sectors, without an end.
+pub fn businesses(seed: u64) -> impl Iterator<Item = (String, &'static str)> {
+    let mut seeded = Seeded::new(seed);
+    std::iter::repeat_with(move || industry::business(&mut seeded))
+}
+
 /// Returns the payments of a small firm over some days from 2026-01-01, in the order of time.
 pub fn firm_payments(days: u16, seed: u64) -> impl Iterator<Item = GeneratedPayment> {
     const REGULAR_SHARE: f64 = 0.8;

@@ -1,6 +1,8 @@
 //! The living demo: an imported past of generated payments, and then a few each second.
 
 mod catalogue;
+mod directory;
+mod jobs;
 mod merchants;
 mod orders;
 mod past;
@@ -76,7 +78,11 @@ impl LiveDemo {
         }
         self.percent.store(100, Ordering::Relaxed);
 
-        tokio::join!(Self::send_traffic(shop), orders::run(runtime, &self.dir, &self.catalogue));
+        tokio::join!(
+            Self::send_traffic(shop),
+            orders::run(runtime.clone(), &self.dir, &self.catalogue),
+            directory::run(runtime, &self.dir, &self.catalogue),
+        );
     }
 
     async fn send_traffic(mut shop: Shop) {

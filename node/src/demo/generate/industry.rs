@@ -379,6 +379,12 @@ pub fn csv(seeded: &mut Seeded, rows: usize) -> String {
     csv
 }
 
+/// Returns the description of a business, and its true sector.
+pub fn business(seeded: &mut Seeded) -> (String, &'static str) {
+    let sector = &SECTORS[draw(seeded)];
+    (description(seeded, sector), sector.label)
+}
+
 fn draw(seeded: &mut Seeded) -> usize {
     let total: f64 = SECTORS.iter().map(|sector| sector.share).sum();
     let mut rest = seeded.unit() * total;

@@ -6,16 +6,13 @@
 mod training;
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use verdict_actors::{Elsewhere, Handle, HistoryImport, PastRequest, Proposal, RowResult};
+use verdict_actors::{Elsewhere, Handle, HistoryImport, PastRequest, RowResult};
 use verdict_config::time::DAY_MS;
-use verdict_consensus::Author;
-use verdict_consensus::experiments::Intent;
-use verdict_consensus::learning::{LearningChange, Verb, read_definitions};
 use verdict_supervision::clock::now;
 
+use super::jobs::{POLL_INTERVAL, start_job};
 use super::past::BATCH_ROWS;
 use super::shop::Shop;
 use super::{LIVE_INTERVAL, LIVE_REGULAR_SHARE, catalogue};
@@ -23,10 +20,8 @@ use crate::demo::generate::{GeneratedPayment, SEED, Scenario, Traffic};
 
 const FLOW: &str = "web_order";
 const MODEL: &str = "order-risk";
-const AUTHOR: &str = "demo";
 /// The file that marks the first job as started.
-const MARK: &str = "generated-orders";
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const MARK: &str = "generated-orders";
 
 /// The length of the first model's history, and of the imported past that follows it.
 const PERIOD_MS: i64 = 120 * DAY_MS;
@@ -114,21 +109,13 @@ async fn start_turn(shop: &mut Shop, dir: &Path, folder: &Path) -> Result<()> {
     }
 
     add(format!("learning/{MODEL}.yaml"), LEARNING_TEXT)?;
-    while !has_learning_object(&shop.runtime) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-
-    start_job(&shop.runtime).await?;
+    start_job(&shop.runtime, MODEL, "the imported past has a new kind of fraud").await?;
     Ok(std::fs::write(dir.join(MARK), "")?)
 }
 
 fn is_model_served(runtime: &Handle) -> bool {
     let state = runtime.serving();
     state.flows.get(FLOW).is_some_and(|served| !served.flow.definition().models.is_empty())
-}
-
-fn has_learning_object(runtime: &Handle) -> bool {
-    read_definitions(&runtime.log().catalogue()).any(|definition| definition.learning == MODEL)
 }
 
 /// Returns orders at equal distances, so that the time of day changes no random number.
@@ -168,19 +155,5 @@ async fn import(shop: &mut Shop, orders: &[GeneratedPayment]) -> Result<()> {
     }
     shop.report().await;
 
-    Ok(())
-}
-
-/// Starts the first job, which the schedule would start only after days.
-async fn start_job(runtime: &Handle) -> Result<()> {
-    let start = LearningChange {
-        request_id: format!("{AUTHOR}-{MODEL}"),
-        why: "the imported past has a new kind of fraud".to_owned(),
-        by: AUTHOR.to_owned(),
-        verb: Verb::Start(MODEL.to_owned()),
-    };
-
-    let (change_set, _) = runtime.changes().plan(Intent::Learning(Box::new(start))).await?;
-    runtime.changes().propose(Proposal { change_set, author: Author::named(AUTHOR) }).await?;
     Ok(())
 }

@@ -86,7 +86,7 @@ impl Shop {
         }
     }
 
-    fn plan(&mut self, decision_id: &str, metric: &str, value: Json, at: TimestampMs) {
+    pub fn plan(&mut self, decision_id: &str, metric: &str, value: Json, at: TimestampMs) {
         let outcome = NewOutcomeInput {
             id: format!("{metric}-{decision_id}"),
             decision_id: Some(decision_id.to_owned()),

@@ -1,0 +1,118 @@
+//! A directory of businesses, whose editors' sectors take the model `industry` through a turn of the loop.
+//!
+//! It has a flow of its own, so that the queue of `merchant_onboarding` stays free for the user. The
+//! promoted model serves both flows.
+
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use serde_json::{Map, json};
+use verdict_actors::Handle;
+use verdict_supervision::clock::now;
+
+use super::jobs::{POLL_INTERVAL, start_job};
+use super::shop::Shop;
+use super::{LIVE_INTERVAL, catalogue, orders};
+use crate::demo::generate::{SEED, Scenario, Traffic, businesses};
+
+const FLOW: &str = "trade_directory";
+const MODEL: &str = "industry";
+/// The file that marks the first job as started.
+const MARK: &str = "generated-directory";
+/// The entries from which the job learns.
+const FIRST_ENTRIES: usize = 1_000;
+/// Their sectors are reported in batches of this size.
+const BATCH_ENTRIES: usize = 100;
+
+const FLOW_TEXT: &str = "\
+flow: trade_directory
+description: Entries of a business directory. An editor checks each sector, and the model learns from that.
+unit: entry
+label: sector
+review: { queue: none }
+
+fields:
+  entry: { type: symbol }
+  description: { type: string, need: expected }
+
+classify: { scheme: naics2022_sector, model: industry, min_confidence: 0.5 }
+";
+
+const LABEL_TEXT: &str = "\
+label: sector
+description: The sector that an editor gave.
+outcomes: [{ outcome: true_sector, means: positive }]
+mature_after: 0s
+silence: unknown
+";
+
+const LEARNING_TEXT: &str = "\
+learning: industry
+flow: trade_directory
+triggers: [] # without this line, new labels start further jobs
+# These steps take a minute. Every entry gets a label, so no reviewer has to judge the changed answers.
+rollout:
+  other_flows: [merchant_onboarding]
+  without_guardrails: [latency, disagreement]
+  steps:
+    - { share: 100, shadow: true, samples_min: 30, duration_min: 15s }
+    - { share: 50, samples_min: 30, duration_min: 30s }
+";
+
+/// Starts the turn unless an earlier run has, and then sends entries.
+pub(super) async fn run(runtime: Handle, dir: &Path, catalogue: &Path) {
+    // A node runs one job at a time, and that of the orders goes first.
+    while !dir.join(orders::MARK).exists() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    let mut shop = Shop::new(runtime, Traffic::new(Scenario::demo(), SEED));
+    if !dir.join(MARK).exists()
+        && let Err(error) = start_turn(&mut shop, dir, catalogue).await
+    {
+        tracing::warn!(%error, "the demo's classifier does not learn: the next start tries again");
+        return;
+    }
+
+    for (description, sector) in businesses(now().0.cast_unsigned()) {
+        tokio::time::sleep(LIVE_INTERVAL).await;
+
+        enter(&mut shop, description, sector).await;
+        shop.report().await;
+    }
+}
+
+async fn start_turn(shop: &mut Shop, dir: &Path, folder: &Path) -> Result<()> {
+    let add = |file: String, text: &str| {
+        catalogue::add(folder, &file, text).map_err(|failure| anyhow!("{failure:?}"))
+    };
+    add("labels/sector.yaml".to_owned(), LABEL_TEXT)?;
+    add(format!("flows/{FLOW}.yaml"), FLOW_TEXT)?;
+    while !shop.runtime.serving().flows.contains_key(FLOW) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    // The fixed seed gives every user the same entries.
+    for (number, (description, sector)) in businesses(SEED).take(FIRST_ENTRIES).enumerate() {
+        enter(shop, description, sector).await;
+        if number.is_multiple_of(BATCH_ENTRIES) {
+            shop.report().await;
+        }
+    }
+    shop.report().await;
+
+    add(format!("learning/{MODEL}.yaml"), LEARNING_TEXT)?;
+    start_job(&shop.runtime, MODEL, "the editors have corrected many sectors").await?;
+    Ok(std::fs::write(dir.join(MARK), "")?)
+}
+
+/// Classifies a business, and plans the editor's sector as its outcome.
+async fn enter(shop: &mut Shop, description: String, sector: &str) {
+    let input = Map::from_iter([
+        ("entry".to_owned(), json!(format!("entry-{:08x}", rand::random::<u32>()))),
+        ("description".to_owned(), json!(description)),
+    ]);
+    if let Some(decided) = shop.decide(FLOW, input).await {
+        shop.plan(&decided.decision_id, "true_sector", json!(sector), now());
+    }
+}
