@@ -59,9 +59,12 @@ pub struct Case {
     pub reviews: Vec<Review>,
     /// The place of its resolution in the stream. It only grows.
     pub sequence: Option<u64>,
-    /// Whether it is in the random sample for a target accuracy, so that a review needs a `code`.
+    /// Whether it is in a random sample, so that a review needs a `code`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sampled: bool,
+    /// Whether it is an audit: a random check of a confident answer, for which nobody waits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit: bool,
     /// Whether a sanctions rule or the screening of a name is among the reasons of its decisions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sanctions_hit: bool,

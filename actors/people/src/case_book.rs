@@ -1,6 +1,7 @@
 //! The book of cases: their checkpoints, and the indexes that the leader derives from them. Pure.
 
 pub(crate) mod aside;
+mod audits;
 pub(crate) mod feeds;
 pub(crate) mod hits;
 mod lapses;
@@ -143,6 +144,9 @@ pub(crate) enum Index {
     /// The cases of the random sample by flow, with and without a resolution.
     SampleResolved,
     SampleWaiting,
+    /// The audits by flow and the time of their opening: all, and those without a resolution.
+    Audit,
+    AuditWaiting,
     /// The cases that a reopening made, by its sequence, in one group.
     Reopening,
 }
@@ -194,7 +198,7 @@ fn keys_of(case: &Case) -> Vec<Key> {
     if let Some(unit) = &case.unit_hash {
         let first_ms = decisions.iter().map(|id| id.at().0).min().unwrap_or_default();
         keys.push(key(Index::Unit, unit, first_ms));
-        let is_joinable = case.state == CaseState::Open;
+        let is_joinable = case.state == CaseState::Open && !case.audit;
         keys.extend(is_joinable.then(|| key(Index::Joinable, &format!("{flow}/{unit}"), 0)));
     }
     keys.extend(
@@ -205,7 +209,10 @@ fn keys_of(case: &Case) -> Vec<Key> {
     if let Some(reopening) = &case.reopens {
         keys.push(key(Index::Reopening, "", reopening.sequence.cast_signed()));
     }
-    if case.sampled && case.reopened.is_none() {
+    if case.audit {
+        keys.push(key(Index::Audit, flow, case.opened_at.0));
+        keys.extend(case.sequence.is_none().then(|| key(Index::AuditWaiting, flow, 0)));
+    } else if case.sampled && case.reopened.is_none() {
         let index = case.sequence.map_or(Index::SampleWaiting, |_| Index::SampleResolved);
         keys.push(key(index, flow, 0));
     }

@@ -77,6 +77,7 @@ impl Book {
             request,
             is_new_hit,
             is_sampled,
+            is_audit,
             has_sanctions_hit,
             is_rescreened,
             ..
@@ -94,8 +95,9 @@ impl Book {
                 result.known.push(id.to_string());
                 continue;
             }
+            let may_join = !is_new_hit && !is_audit;
             let group =
-                unit_hash.as_ref().filter(|_| !is_new_hit).map(|unit| format!("{flow}/{unit}"));
+                unit_hash.as_ref().filter(|_| may_join).map(|unit| format!("{flow}/{unit}"));
             // A case of another queue may ask for fewer reviews.
             let open = group.and_then(|group| {
                 let newest = self.descending((Index::Joinable, &group), 1).take(JOINABLE_MAX);
@@ -121,7 +123,8 @@ impl Book {
                     }
                 });
             case.decisions.push(id.to_string());
-            case.sampled |= is_sampled;
+            case.sampled |= is_sampled || is_audit;
+            case.audit |= is_audit;
             case.sanctions_hit |= has_sanctions_hit;
             case.request_hashes.extend(request.map(|request| (id.to_string(), request.hash)));
             case.expected_loss = case.expected_loss.saturating_add(expected_loss);

@@ -163,6 +163,7 @@ pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
 struct QueuedFlow {
     queue: QueueDefinition,
     is_implicit: bool,
+    audits_per_day: u16,
     /// The flow's revision. Without an intake yet, its decisions count from there.
     revision: u64,
 }
@@ -172,7 +173,9 @@ fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, QueuedFlow> {
         let flow: FlowDefinition = object.parse().ok()?;
         let queue = queue_of(catalogue, flow.queue()?);
         let is_implicit = flow.has_implicit_queue();
-        Some((flow.flow, QueuedFlow { queue, is_implicit, revision: object.revision }))
+        let audits_per_day = flow.audits_per_day();
+        let revision = object.revision;
+        Some((flow.flow, QueuedFlow { queue, is_implicit, audits_per_day, revision }))
     };
     catalogue.of_kind(ObjectKind::Flow).filter_map(|object| read(object)).collect()
 }
@@ -295,10 +298,22 @@ impl Taken {
         self.skipped.extend(page.unreadable.into_iter().map(|id| (DecisionId(id), None)));
         for decision in page.found {
             match skipped_before_ms.is_some_and(|it| DecisionId(decision.id).at().0 < it) {
+                true if decision.is_audit => {}
                 true => self.skipped.push((DecisionId(decision.id), decision.request)),
                 false => self.found.push(decision),
             }
         }
+    }
+
+    /// Sorts the decisions by time, and keeps the first audits of all journals together.
+    fn sort_and_limit(&mut self, audits_max: usize) {
+        self.found.sort_by_key(|decision| decision.id);
+
+        let mut audits = 0;
+        self.found.retain(|decision| {
+            audits += usize::from(decision.is_audit);
+            !decision.is_audit || audits <= audits_max
+        });
     }
 
     fn note_left(&mut self, more: bool, silent: &[u64]) {
@@ -378,7 +393,7 @@ impl Term {
         };
         let (reading, mut left) = (Reading { cluster, runtime, journals }, Left::Nothing);
         let mut ends = None;
-        for (flow, QueuedFlow { queue, is_implicit, .. }) in flows {
+        for (flow, QueuedFlow { queue, is_implicit, audits_per_day, .. }) in flows {
             let Some(intake) = self.intake.get_mut(flow) else { continue };
             // So an idle cluster costs the requests of one flow, however many it has.
             let is_at_end = ends == Some(places_of(intake)) && intake.stage() == (false, None);
@@ -387,8 +402,12 @@ impl Term {
             }
 
             let (outcomes, revision) = (queue.outcomes.clone(), intake.revision);
-            let wanted =
-                Wanted { flow: flow.clone(), outcomes, revision, since_ms: intake.since_ms };
+            let audits = match *audits_per_day {
+                0 => 0,
+                per_day => cluster.book().await?.audit_room(flow, per_day, clock::now()),
+            };
+            let since_ms = intake.since_ms;
+            let wanted = Wanted { flow: flow.clone(), outcomes, revision, since_ms, audits };
             let before = intake.stage();
             let mut taken = reading.take(&wanted, intake).await;
             left = left.max(taken.left);
@@ -399,7 +418,7 @@ impl Term {
             if taken.found.is_empty() && taken.skipped.is_empty() && !has_counted {
                 continue;
             }
-            taken.found.sort_by_key(|decision| decision.id);
+            taken.sort_and_limit(audits);
             let opening = cluster.change_book(|book| {
                 book.set_intake(&self.intake);
                 for (id, request) in &taken.skipped {

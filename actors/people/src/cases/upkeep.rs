@@ -399,8 +399,12 @@ fn find_alerts(book: &Book) -> Vec<Alert> {
     if let Err(full) = check_room(book) {
         alerts.push(Alert::new("cases_full", "cases", AlertSeverity::Critical, full.detail));
     }
-    let is_overdue =
-        |lane| book.ascending((Index::Due, lane), i64::MIN).next().is_some_and(|it| it.0 <= now.0);
+    // Nobody waits for an audit.
+    let is_overdue = |lane| {
+        let by_due_time = book.ascending((Index::Due, lane), i64::MIN);
+        let mut overdue = by_due_time.take_while(|(due_ms, ..)| *due_ms <= now.0);
+        overdue.any(|(_, id, _)| book.case(id).is_some_and(|case| !case.audit))
+    };
     let overdue: BTreeSet<&str> =
         book.lanes(Index::Due).into_iter().filter(|it| is_overdue(it.2)).map(|it| it.0).collect();
     alerts.extend(overdue.iter().map(|it| {

@@ -10,6 +10,7 @@ use verdict_decisions::DecisionRecord;
 use verdict_experiments::event::{TextHash, UnitId};
 use verdict_experiments::label::Label;
 use verdict_journal::{Cursor, DecisionId, FollowedItem, Items, Place, Progress};
+use verdict_labels::origin::Stratum;
 use verdict_rules::lists::CodeList;
 
 use crate::core::RuntimeCore;
@@ -21,6 +22,8 @@ use crate::labels::{OutcomeReader, Standing, Subject, label_of};
 const FOUND_MAX: usize = 500;
 /// The amount of a decision that has none, so that its expected loss is its risk in percent.
 const AMOUNT_DEFAULT: f64 = 100.0;
+/// One of so many confident answers is audited, while the daily number allows it.
+const AUDIT_ONE_IN: u32 = 20;
 
 /// The decisions of a flow that need a person.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -33,6 +36,8 @@ pub struct Wanted {
     pub revision: u64,
     /// A time before that revision.
     pub since_ms: i64,
+    /// The most audits that may open now.
+    pub audits: usize,
 }
 
 /// A page of the [`Wanted`] decisions of one journal.
@@ -78,6 +83,8 @@ pub struct Reviewable {
     pub is_new_hit: bool,
     /// Whether it is in the sample for a target accuracy.
     pub is_sampled: bool,
+    /// Whether it needs a case only because it was drawn for an audit.
+    pub is_audit: bool,
     /// Whether a sanctions rule or the screening of a name is among its reasons.
     pub has_sanctions_hit: bool,
     /// Whether the cluster screens its unit again, and so finds the hits that a later decision hides.
@@ -144,10 +151,13 @@ fn read_wanted(
     let served = state.flows.get(&wanted.flow);
     let is_implicit = served.is_some_and(|served| served.flow.definition().has_implicit_queue());
 
+    let mut audits_left = wanted.audits;
     let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
         let outcome = Outcome::ALL.get(usize::from(item.outcome));
         let is_wanted = outcome.is_some_and(|it| wanted.outcomes.contains(it));
-        if !is_wanted && !may_have_hits && !has_sample {
+        let is_drawn = audits_left > 0
+            && outcome.is_some_and(|outcome| is_drawn_for_audit(DecisionId(item.id), *outcome));
+        if !is_wanted && !may_have_hits && !has_sample && !is_drawn {
             return Ok(true);
         }
         if page.found.len() + page.unreadable.len() >= FOUND_MAX {
@@ -164,14 +174,18 @@ fn read_wanted(
                     && record
                         .input()
                         .is_ok_and(|it| it.get(CAUSE_FIELD).is_some_and(|it| it == NEW_HIT));
-                let is_sampled = has_sample && needs_check(&record);
-                if !is_wanted && !is_sampled && !is_new_hit {
+                let is_sampled = has_sample && record.open.is_sampled() && is_requested(&record);
+                let is_needed = is_wanted || is_sampled || is_new_hit;
+                let is_audit = is_drawn && !is_needed && is_auditable(&record, &found);
+                if !is_needed && !is_audit {
                     return Ok(true);
                 }
+                audits_left -= usize::from(is_audit);
                 let request = request_mark(core, &record, &found);
-                page.found.push(Reviewable { request, is_new_hit, is_sampled, ..found });
+                page.found.push(Reviewable { request, is_new_hit, is_sampled, is_audit, ..found });
             }
             Ok(_) => {}
+            Err(error) if is_unreadable(&error) && is_drawn && !is_wanted => {}
             Err(error) if is_unreadable(&error) => page.unreadable.push(item.id),
             Err(error) => return Err(error),
         }
@@ -183,10 +197,20 @@ fn read_wanted(
     Ok((page, progress))
 }
 
-/// Returns whether a request of a sampled unit made the decision. Monitoring only repeats the input.
-fn needs_check(record: &DecisionRecord) -> bool {
-    record.open.is_sampled()
-        && record.input().is_ok_and(|input| !input.get(CAUSE_FIELD).is_some_and(Json::is_string))
+/// Returns whether a request made the decision. Monitoring only repeats the input.
+fn is_requested(record: &DecisionRecord) -> bool {
+    record.input().is_ok_and(|input| !input.get(CAUSE_FIELD).is_some_and(Json::is_string))
+}
+
+/// Draws by the random bits of the id, so that an audit costs a decision nothing.
+fn is_drawn_for_audit(id: DecisionId, outcome: Outcome) -> bool {
+    Stratum::of(outcome) == Stratum::Confident && (id.0 as u32) < u32::MAX / AUDIT_ONE_IN
+}
+
+/// Returns whether a decision has a class to check. A case with a sanctions hit asks for more.
+fn is_auditable(record: &DecisionRecord, found: &Reviewable) -> bool {
+    let response: Json = serde_json::from_slice(&record.open.answer).unwrap_or_default();
+    response["classification"].is_object() && !found.has_sanctions_hit && is_requested(record)
 }
 
 fn request_mark(

@@ -32,6 +32,10 @@ pub struct FlowReview {
     /// The time without a request after which the monitoring of a unit ends; never if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle: Option<DurationMs>,
+    /// The most audits a day: cases for a random sample of the classifier's confident answers. If
+    /// absent, it is 50 for a flow with `classify.model`. 0 turns audits off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audits_per_day: Option<u16>,
 }
 
 /// A queue of cases; the file is `queues/NAME.yaml`.

@@ -12,7 +12,9 @@ use crate::{Code, Fault, Faults, Field, FieldType};
 /// The value of `review.queue` with which decisions open no case.
 const NO_QUEUE: &str = "none";
 const REVIEW_DEFAULT: &FlowReview =
-    &FlowReview { queue: None, rescreen: None, every: None, idle: None };
+    &FlowReview { queue: None, rescreen: None, every: None, idle: None, audits_per_day: None };
+/// The daily audits of a classifier whose flow names no number.
+const AUDITS_PER_DAY: u16 = 50;
 
 impl FlowDefinition {
     fn review_or_default(&self) -> &FlowReview {
@@ -35,6 +37,16 @@ impl FlowDefinition {
     #[must_use]
     pub fn queue(&self) -> Option<&str> {
         if self.has_implicit_queue() { Some(&self.flow) } else { self.named_queue() }
+    }
+
+    /// Returns the most audits a day. A flow with a target accuracy has its own sample instead.
+    #[must_use]
+    pub fn audits_per_day(&self) -> u16 {
+        let Some(classify) = self.classify.as_ref().filter(|_| self.accuracy().is_none()) else {
+            return 0;
+        };
+        let default = if classify.model.is_some() { AUDITS_PER_DAY } else { 0 };
+        self.review_or_default().audits_per_day.unwrap_or(default)
     }
 
     fn has_parties(&self) -> bool {
