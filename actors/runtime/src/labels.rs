@@ -23,7 +23,7 @@ use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, Pla
 use verdict_labels::fate::{Facts, SilenceMeans, Waiver};
 
 pub use classes::ClassLabel;
-pub use feed::{LabelBatch, LabelFeed, LabelledDecision, PositiveLabel};
+pub use feed::{ClassChange, LabelBatch, LabelFeed, LabelledDecision, PositiveLabel};
 
 /// The most units whose outcomes a reader keeps.
 const UNITS_CACHED_MAX: usize = 32;
@@ -59,6 +59,12 @@ impl Truth {
 /// Returns the label object that a flow names.
 pub fn label_of<'a>(state: &'a ServingState, flow: &str) -> Option<&'a Arc<LabelDefinition>> {
     state.experiments.labels.get(state.flows.get(flow)?.flow.definition().label.as_ref()?)
+}
+
+/// Returns whether a flow asks a model for a class, so that reviewers' codes label it.
+pub(crate) fn classifies(state: &ServingState, flow: &str) -> bool {
+    let stage = state.flows.get(flow).and_then(|served| served.flow.definition().classify.as_ref());
+    stage.is_some_and(|stage| stage.model.is_some())
 }
 
 /// Returns whether a decision is mature. One from the far future was made with a wrong clock, and

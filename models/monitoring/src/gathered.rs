@@ -8,10 +8,11 @@ use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
 use verdict_labels::enforcement::unenforced_note;
 
+use crate::class_accuracy::{accuracy_of, loss_of};
 use crate::ledger::Ledger;
 use crate::report::{
     Breakdown, DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL, FlagMeasures, FlowMonitoring,
-    Measures, ModelHealth, ModelMonitoring, MonitoredWindow, MonitoringCoverage,
+    LossMeasure, Measures, ModelHealth, ModelMonitoring, MonitoredWindow, MonitoringCoverage,
     MonitoringOverview, RuleMeasures,
 };
 use crate::spans::{merge_windows, unlabelled_declines};
@@ -131,6 +132,12 @@ impl Gathered {
         statistics.measures(self.span_ms(self.query.from), classes)
     }
 
+    fn total_of_model(&self, classes: &[Name]) -> Measures {
+        let windows: Vec<&Statistics> = self.sums.windows.values().rev().collect();
+        let span_ms = self.span_ms(self.query.from);
+        self.sums.total.measures_with(span_ms, classes, accuracy_of(&windows, 0.0))
+    }
+
     fn breakdown(&self, classes: &[Name]) -> Breakdown {
         let mut by = Breakdown::default();
         for ((dimension, name), statistics) in &self.sums.groups {
@@ -168,7 +175,7 @@ impl Gathered {
             version: version.to_owned(),
             content_hash: model.key.content_hash.to_string(),
             coverage: self.coverage.clone(),
-            total: self.measures(&self.sums.total, &model.classes),
+            total: self.total_of_model(&model.classes),
             by: self.breakdown(&model.classes),
             windows: self.windows(&model.classes),
             baseline: model.reference.baseline(),
@@ -198,6 +205,13 @@ impl Gathered {
         let spans = merge_windows(&windows, unlabelled);
         let spans: Vec<&Measures> = spans.iter().collect();
         let mut health = ModelHealth::of_spans(report, model.classes.len(), &spans, unlabelled);
+
+        if all.classifies() {
+            // The means of single windows would count only those that happen to have audits.
+            health.losses.retain(|loss| loss.measure == LossMeasure::EstimatedAccuracy);
+            let loss = report.baseline.and_then(|baseline| loss_of(&windows, baseline));
+            health.losses = loss.into_iter().chain(health.losses).collect();
+        }
 
         if let Some(auc) = report.baseline.and_then(|baseline| baseline.auc) {
             let Query { until, window_ms, .. } = self.query;
@@ -247,7 +261,9 @@ impl Gathered {
         let frozen = rows.freeze(&model.reference);
         let mut profile =
             frozen.map_err(|error| format!("The window cannot be frozen: {error}."))?;
-        let realised = self.measures(&self.sums.total, &[]).realised;
+        // A baseline needs all measures, which the weighted labels of a classifier do not give.
+        let Measures { realised, accuracy, .. } = self.total_of_model(&[]);
+        let realised = realised.filter(|found| accuracy.is_none() || found.brier.is_some());
         let baseline =
             realised.filter(|found| found.n >= BASELINE_LABELS_MIN).map(|found| Baseline {
                 rows: found.n,

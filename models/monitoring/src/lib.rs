@@ -24,6 +24,7 @@
 #[macro_use]
 mod sums;
 
+mod class_accuracy;
 mod gathered;
 mod health;
 mod ledger;
@@ -42,7 +43,7 @@ mod windows;
 pub use gathered::{Gathered, ReportedModel};
 pub use ledger::{Ledger, Scored};
 pub use sampler::Sampler;
-pub use statistics::{CLASSES_MAX, Counts, Label, Sample, Scale, Statistics, Target};
+pub use statistics::{CLASSES_MAX, ClassCount, Counts, Label, Sample, Scale, Statistics, Target};
 pub use summary::{Query, ReportScope, Subject, Summary};
 pub use sums::{Merge, Money};
 pub use usage::Usage;

@@ -8,21 +8,43 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::definition::Outcome;
+use verdict_labels::accuracy::AccuracyRange;
 use verdict_stats::ranking::{Mass, Ranking};
 
 use crate::report::{
-    CalibrationBin, LabelMeasures, Measures, Performance, PerformanceAtK, ScoreDistribution,
+    CalibrationBin, ClassAccuracy, LabelMeasures, Measures, Performance, PerformanceAtK,
+    ScoreDistribution,
 };
 use crate::statistics::{CLASSES_MAX, Counts, SCORE_UNIT, Scale, Statistics, tenth_of};
 use crate::sums::{Merge, ratio, total};
 
 /// The numbers of highest scores that get a precision and a recall.
 const TOPS: [u32; 4] = [10, 100, 1_000, 10_000];
+/// Labels whose plain accuracy is this near to the weighted one are a fair sample for other measures.
+const BIAS_MAX: f64 = 0.005;
 
 impl Statistics {
     /// Returns the measures of a span of time. `classes` has the names of the model's labels.
     #[must_use]
     pub fn measures(&self, span_ms: i64, classes: &[Arc<str>]) -> Measures {
+        self.measures_with(span_ms, classes, self.strata().accuracy())
+    }
+
+    /// Like [`Self::measures`], with the accuracy that the single windows of a classifier give.
+    pub(crate) fn measures_with(
+        &self,
+        span_ms: i64,
+        classes: &[Arc<str>],
+        range: Option<AccuracyRange>,
+    ) -> Measures {
+        let labels = self.strata().0.map(|stratum| [stratum.sample.rows, stratum.chosen.rows]);
+        let accuracy = ClassAccuracy { range, labels: total(labels.map(total)) };
+        let accuracy = self.classifies().then_some(accuracy);
+        let realised = match accuracy {
+            Some(_) => range.map(|range| self.realised_by_class(range)),
+            None => self.realised(),
+        };
+
         let Counts { requests, errors, nan, cache_hits, degraded, outcomes } = self.counts;
         let outcomes = Outcome::ALL.iter().map(ToString::to_string).zip(outcomes);
         Measures {
@@ -37,7 +59,8 @@ impl Statistics {
             latency_us: self.latency.quantiles(),
             scores: self.score_distribution(),
             predictions: name_classes(self.predictions.iter().copied(), classes),
-            realised: self.realised(),
+            realised,
+            accuracy,
             estimated: self.estimated(),
             labels: (self.labels.weights.sum > 0).then(|| self.label_measures(classes)),
         }
@@ -94,6 +117,13 @@ impl Statistics {
         };
         let brier = self.is_calibrated().then(|| sums.squared_errors as f64 / SCORE_UNIT / count);
         Some(Performance { n: sums.weights.effective(), accuracy, brier, ..details })
+    }
+
+    /// Returns a classifier's performance. Only the accuracy has weights, so the other measures need
+    /// labels that are a fair sample by themselves.
+    fn realised_by_class(&self, range: AccuracyRange) -> Performance {
+        let fair = self.realised().filter(|plain| (plain.accuracy - range.value).abs() < BIAS_MAX);
+        Performance { n: range.labels, accuracy: range.value, ..fair.unwrap_or_default() }
     }
 
     fn estimated(&self) -> Option<Performance> {

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_drift::{Baseline, DriftReport, Severity};
+use verdict_labels::accuracy::AccuracyRange;
 
 pub use retraining::*;
 
@@ -167,12 +168,24 @@ pub struct Measures {
     pub scores: Option<ScoreDistribution>,
     /// Requests by the model's best label.
     pub predictions: BTreeMap<String, u64>,
-    /// Performance by the labels that have arrived.
+    /// Performance by the labels that have arrived. A classifier has it only with a random sample.
     pub realised: Option<Performance>,
+    /// The accuracy of a classifier with its range; absent for other models.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accuracy: Option<ClassAccuracy>,
     /// Performance that calibrated scores imply, without labels (CBPE).
     pub estimated: Option<Performance>,
     /// The labels that have arrived.
     pub labels: Option<LabelMeasures>,
+}
+
+/// The accuracy of a classifier. Its labels weigh by their origin.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ClassAccuracy {
+    /// The estimate; `null` if it is unknown, because no random sample has labels.
+    pub range: Option<AccuracyRange>,
+    /// All labels, also those that the estimate cannot use.
+    pub labels: u64,
 }
 
 /// Quantiles from a sketch. Each is within 4.5 percent of a true one.

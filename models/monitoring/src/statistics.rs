@@ -1,8 +1,11 @@
 //! The sums from which all measures of a model or a flow follow.
 
+mod strata;
+
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 
+pub use self::strata::ClassCount;
 use crate::report::LabelAmounts;
 use crate::sums::{Bins, Durations, Merge, Money, shift};
 
@@ -200,9 +203,14 @@ merge_fields!(LabelSums {
 });
 
 impl LabelSums {
-    /// Returns the sums of classes, without the bins of money.
+    /// Returns the sums of classes, without the bins of money and of strata.
     pub fn classes(&self) -> impl Iterator<Item = &(u16, [u64; 3])> {
         self.classes.iter().filter(|(class, _)| *class < AMOUNT_BINS)
+    }
+
+    fn bin(&self, wanted: u16) -> [u64; 3] {
+        let found = self.classes.iter().rfind(|(number, _)| *number == wanted);
+        found.map_or([0; 3], |(_, sums)| *sums)
     }
 
     fn add_amount(&mut self, cell: u16, weight: i64, amount: f64) {
@@ -213,10 +221,7 @@ impl LabelSums {
     }
 
     pub fn amounts(&self) -> Option<LabelAmounts> {
-        let bin = |cell: u16| {
-            let found = self.classes.iter().find(|(number, _)| *number == AMOUNT_BINS + cell);
-            found.map_or([0; 3], |(_, sums)| *sums)
-        };
+        let bin = |cell: u16| self.bin(AMOUNT_BINS + cell);
         let [false_alarms, missed, caught] = [1, 2, 3]
             .map(bin)
             .map(|[_, paid, refunded]| (paid as f64 - refunded as f64) / AMOUNT_UNIT);

@@ -48,6 +48,15 @@ fn time(at: Option<TimestampMs>) -> String {
     at.map_or_else(|| "-".to_owned(), |at| at.to_string())
 }
 
+/// Returns the accuracy by labels. That of a classifier has a range, or is unknown.
+fn accuracy_cell(measures: &Measures) -> String {
+    match measures.accuracy.map(|accuracy| accuracy.range) {
+        Some(Some(range)) => format!("{:.3} ({:.3} to {:.3})", range.value, range.low, range.high),
+        Some(None) => "unknown".to_owned(),
+        None => number(measures.realised.map(|found| found.accuracy), 3),
+    }
+}
+
 /// Lists the five largest counts.
 fn largest(counts: &BTreeMap<String, u64>) -> String {
     let mut sorted: Vec<_> = counts.iter().collect();
@@ -108,20 +117,21 @@ impl Page {
         self.add("Traffic", head, traffic);
         let scored =
             rows.iter().filter(|(_, found)| found.scores.is_some() || found.realised.is_some());
-        let performance =
-            scored.map(|(name, Measures { scores, estimated, realised, labels, .. })| {
-                [
-                    name.clone(),
-                    number(scores.as_ref().map(|scores| scores.mean), 3),
-                    number(estimated.map(|found| found.accuracy), 3),
-                    realised.map_or(0, |found| found.n).to_string(),
-                    number(realised.map(|found| found.accuracy), 3),
-                    number(realised.and_then(|found| found.f1.or(found.macro_f1)), 3),
-                    number(realised.and_then(|found| found.auc), 3),
-                    number(realised.and_then(|found| found.brier), 3),
-                    number(labels.as_ref().and_then(|labels| labels.cost), 2),
-                ]
-            });
+        let performance = scored.map(|(name, measures)| {
+            let Measures { scores, estimated, realised, labels, accuracy, .. } = measures;
+            let all_labels = accuracy.map_or(0, |accuracy| accuracy.labels);
+            [
+                name.clone(),
+                number(scores.as_ref().map(|scores| scores.mean), 3),
+                number(estimated.map(|found| found.accuracy), 3),
+                realised.map_or(all_labels, |found| found.n).to_string(),
+                accuracy_cell(measures),
+                number(realised.and_then(|found| found.f1.or(found.macro_f1)), 3),
+                number(realised.and_then(|found| found.auc), 3),
+                number(realised.and_then(|found| found.brier), 3),
+                number(labels.as_ref().and_then(|labels| labels.cost), 2),
+            ]
+        });
         let head =
             ["", "mean score", "est. accuracy", "labels", "accuracy", "F1", "AUC", "Brier", "cost"];
         self.add("Performance", head, performance);
@@ -211,6 +221,14 @@ impl Page {
             page.add("Data quality", ["column", "finding"], findings);
             page.notes.extend(drift.notes.iter().cloned());
         }
+        let unknown = report.total.accuracy.filter(|accuracy| accuracy.range.is_none());
+        page.notes.extend(unknown.map(|accuracy| {
+            format!(
+                "The accuracy is unknown: the {} labels are no random sample of all decisions. \
+                 Resolve the audits and the other cases of the flow's queue with a code.",
+                accuracy.labels
+            )
+        }));
         page.notes.extend(report.health.losses.iter().map(|loss| format!("Recently {loss}.")));
         page.notes.extend(report.health.pessimistic_accuracy.map(|accuracy| {
             format!(

@@ -9,7 +9,7 @@ use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{Accumulator, Reference};
 
-use crate::statistics::{Counts, Label, Sample, Statistics};
+use crate::statistics::{ClassCount, Counts, Label, Sample, Statistics};
 use crate::sums::{Merge, Money, shift};
 
 /// The most arms and segments of one series.
@@ -134,6 +134,12 @@ impl Series {
     pub fn add_label(&mut self, label: &Label, slices: &[Slice]) {
         self.total.add_label(label);
         self.for_slices(slices, |statistics| statistics.add_label_without_class(label));
+    }
+
+    /// Counts a class label or a mature decision in the total and in its arms and segments.
+    pub fn count_class(&mut self, count: ClassCount, slices: &[Slice]) {
+        self.total.count_class(count);
+        self.for_slices(slices, |statistics| statistics.count_class(count));
     }
 
     fn for_slices(&mut self, slices: &[Slice], add: impl Fn(&mut Statistics)) {

@@ -1,5 +1,5 @@
 //! Labelled decisions for monitoring: a sample of those that mature, and of later corrections.
-//! Positive labels also come at once, whatever the age of their decision.
+//! Positive labels and reviewers' classes come at once, whatever the age of their decision.
 //!
 //! The feed reads the journal when it is asked, so it has no queue and costs nothing otherwise.
 
@@ -12,10 +12,13 @@ use verdict_config::{Code, TimestampMs};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
-use verdict_journal::{DecisionId, LabelTarget, Place};
+use verdict_journal::{DecisionId, LabelTarget, Place, PlacedOutcome};
 
 use super::sampler::{Sampler, is_sampled};
-use super::{OutcomeReader, Outcomes, Reading, Standing, Subject, Truth, is_mature, label_of};
+use super::{
+    ClassLabel, OutcomeReader, Outcomes, Reading, Standing, Subject, Truth, classifies, is_mature,
+    label_of,
+};
 use crate::error::RuntimeError;
 use crate::recording::Recording;
 
@@ -43,6 +46,32 @@ pub struct LabelledDecision {
     pub weight: u32,
 }
 
+/// A decision of a classifying flow that has become mature, or whose class label has changed.
+#[derive(Debug)]
+pub struct ClassChange {
+    /// The record.
+    pub record: OpenRecord,
+    /// The label that the feed gave earlier.
+    pub before: Option<ClassLabel>,
+    /// The label now.
+    pub after: Option<ClassLabel>,
+    /// Whether the decision has just become mature.
+    pub matures: bool,
+    /// Time from the decision to the receipt of its label.
+    pub delay_ms: u64,
+    /// The decisions that this one represents.
+    pub weight: u32,
+}
+
+/// The way by which a class label reaches monitoring.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    /// At once, and each one: the few labels of reviewers and of random samples.
+    Early,
+    /// At maturity, in the feed's sample with this weight: all other labels.
+    Mature(u32),
+}
+
 /// A positive label at its arrival.
 #[derive(Debug)]
 pub struct PositiveLabel {
@@ -59,6 +88,8 @@ pub struct PositiveLabel {
 pub struct LabelBatch {
     /// The decisions.
     pub decisions: Vec<LabelledDecision>,
+    /// The changes of class labels.
+    pub classes: Vec<ClassChange>,
     /// The positive labels that have arrived. They have no weights.
     pub positives: Vec<PositiveLabel>,
     /// Mature decisions that the sampling left out.
@@ -99,13 +130,21 @@ impl LabelFeed {
         let journal = &self.recording.journal;
         let end = journal.places().end;
         let (applied, since) = std::mem::replace(&mut self.previous, (end, now));
-        self.flows.retain(|flow, feed| label_of(state, flow) == Some(&feed.definition));
+        self.flows.retain(|flow, feed| {
+            label_of(state, flow) == feed.definition.as_ref()
+                && (feed.definition.is_some() || classifies(state, flow))
+        });
         let mut batch = LabelBatch::default();
         for flow in state.flows.keys() {
-            let Some(definition) = label_of(state, flow) else { continue };
+            let definition = label_of(state, flow);
+            let classifies = classifies(state, flow);
+            if definition.is_none() && !classifies {
+                continue;
+            }
             let bytes_left = BATCH_BYTES_MAX / self.flows.len().max(1);
             let feed = self.flows.entry(flow.clone()).or_insert_with(|| {
-                let since_ms = since.0.saturating_sub(definition.mature_after.0);
+                let mature_after_ms = definition.map_or(0, |label| label.mature_after.0);
+                let since_ms = since.0.saturating_sub(mature_after_ms);
                 FlowFeed::new(definition, since_ms, journal.place_before(since_ms), applied)
             });
             let elapsed_s = now.0.saturating_sub(since.0).max(0) as f64 / 1e3;
@@ -116,6 +155,7 @@ impl LabelFeed {
                 recording: &self.recording,
                 outcomes: OutcomeReader::new(journal),
                 flow,
+                classifies,
                 unit_key,
                 reads_left: READS_MAX,
                 bytes_left,
@@ -139,6 +179,7 @@ struct Pass<'a> {
     recording: &'a Recording,
     outcomes: OutcomeReader<'a>,
     flow: &'a str,
+    classifies: bool,
     unit_key: Option<[u8; 16]>,
     reads_left: usize,
     bytes_left: usize,
@@ -165,6 +206,24 @@ impl Joined {
             outcome.event.received_ms.saturating_sub(self.outcomes.at_ms)
         });
         Some((reading.truth?, delay_ms.try_into().unwrap_or(0)))
+    }
+
+    /// Returns the class label by the outcomes before `end`, if it goes this way.
+    fn class(&self, label: &Label, end: Place, way: Way) -> Option<ClassLabel> {
+        let counts = |outcome: &PlacedOutcome| outcome.place < end;
+        let class =
+            self.outcomes.class_label(label, Standing::mature(self.record.outcome), &counts)?;
+        let is_early =
+            class.origin.is_representative() || self.outcomes.find_code(&counts).is_some();
+        (is_early == (way == Way::Early)).then_some(class)
+    }
+
+    /// Returns the time from the decision to the outcome with its class, in milliseconds.
+    fn class_delay_ms(&self, label: &Label, end: Place) -> u64 {
+        let code = self.outcomes.find_code(&|outcome| outcome.place < end);
+        let naming = code.or_else(|| self.read(label, end).deciding);
+        let received_ms = naming.map_or(0, |outcome| outcome.event.received_ms);
+        received_ms.saturating_sub(self.outcomes.at_ms).try_into().unwrap_or(0)
     }
 }
 
@@ -202,6 +261,35 @@ impl Pass<'_> {
         Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes }))
     }
 
+    /// Adds the change of a class label between two ends of the outcomes. Without `from`, the
+    /// decision has just become mature.
+    fn push_class(
+        &mut self,
+        joined: &Joined,
+        label: &Label,
+        way: Way,
+        from: Option<Place>,
+        until: Place,
+    ) {
+        if !self.classifies {
+            return;
+        }
+        let before = from.and_then(|from| joined.class(label, from, way));
+        let after = joined.class(label, until, way);
+        let matures = from.is_none();
+        if before == after && !matures {
+            return;
+        }
+
+        let weight = match way {
+            Way::Early => 1,
+            Way::Mature(weight) => weight,
+        };
+        let delay_ms = joined.class_delay_ms(label, until);
+        let record = joined.record.clone();
+        self.batch.classes.push(ClassChange { record, before, after, matures, delay_ms, weight });
+    }
+
     fn push(
         &mut self,
         record: OpenRecord,
@@ -218,7 +306,8 @@ impl Pass<'_> {
 }
 
 struct FlowFeed {
-    definition: Arc<LabelDefinition>,
+    /// A classifying flow needs none, because reviewers label it.
+    definition: Option<Arc<LabelDefinition>>,
     label: Label,
     /// Earlier decisions were mature when the feed began. It is `None` once they are passed.
     since_ms: Option<i64>,
@@ -231,7 +320,7 @@ struct FlowFeed {
     /// The end of the outcomes that the decisions in `affected` wait for.
     applying: Place,
     affected: BTreeSet<DecisionId>,
-    /// The records that may still be read for positive labels. It grows at the rate of the sample.
+    /// The records that may still be read for early labels. It grows at the rate of the sample.
     early_reads: f64,
     sampler: Sampler,
     /// Units with their sampled decisions: the newer generation, then the older one.
@@ -241,14 +330,14 @@ struct FlowFeed {
 
 impl FlowFeed {
     fn new(
-        definition: &Arc<LabelDefinition>,
+        definition: Option<&Arc<LabelDefinition>>,
         since_ms: i64,
         mature: Place,
         applied: Place,
     ) -> Self {
         Self {
-            definition: Arc::clone(definition),
-            label: Label::new(definition),
+            definition: definition.cloned(),
+            label: definition.map_or_else(Label::of_resolutions, |label| Label::new(label)),
             since_ms: Some(since_ms),
             mature,
             waiting_ms: None,
@@ -270,9 +359,11 @@ impl FlowFeed {
                 if pass.is_full() {
                     return Ok(false);
                 }
-                let positive = self.read_positive(pass, id)?;
+                let early = self.read_early(pass, id)?;
                 self.correct_one(pass, id)?;
-                pass.batch.positives.extend(positive);
+                if let Some(joined) = early {
+                    self.push_early(pass, joined);
+                }
                 self.affected.pop_first();
             }
             self.applied = self.applying;
@@ -308,28 +399,36 @@ impl FlowFeed {
         Ok(())
     }
 
-    /// Returns the positive label that the new outcomes give a decision, or take from it.
-    fn read_positive(
+    /// Reads a decision with new outcomes, as far as the rate allows.
+    fn read_early(
         &mut self,
         pass: &mut Pass<'_>,
         id: DecisionId,
-    ) -> Result<Option<PositiveLabel>, RuntimeError> {
+    ) -> Result<Option<Joined>, RuntimeError> {
         if self.early_reads < 1.0 {
             return Ok(None);
         }
         self.early_reads -= 1.0;
-        let Some(joined) = pass.read(id)? else { return Ok(None) };
+        pass.read(id)
+    }
+
+    /// Adds the early labels that the new outcomes give a decision, or take from it.
+    fn push_early(&self, pass: &mut Pass<'_>, joined: Joined) {
+        pass.push_class(&joined, &self.label, Way::Early, Some(self.applied), self.applying);
 
         let is_positive =
             |end| joined.truth(&self.label, end).is_some_and(|(truth, _)| truth.positive);
         let is_withdrawn = is_positive(self.applied);
-        if is_withdrawn == is_positive(self.applying) {
-            return Ok(None);
+        if self.definition.is_some() && is_withdrawn != is_positive(self.applying) {
+            let Joined { record, unit, .. } = joined;
+            pass.batch.positives.push(PositiveLabel { record, unit, is_withdrawn });
         }
-        Ok(Some(PositiveLabel { record: joined.record, unit: joined.unit, is_withdrawn }))
     }
 
     fn correct_one(&self, pass: &mut Pass<'_>, id: DecisionId) -> Result<(), RuntimeError> {
+        if self.definition.is_none() {
+            return Ok(());
+        }
         let place = pass.recording.journal.place_of(id)?;
         let Some(place) = place.filter(|place| *place < self.mature) else { return Ok(()) };
         let known = self.sampler.weight_at(place);
@@ -341,6 +440,8 @@ impl FlowFeed {
             // The reader cannot take back a label from before the feed began.
             if known.is_some() || before.is_none() {
                 let after = joined.truth(&self.label, self.applying);
+                let way = Way::Mature(weight);
+                pass.push_class(&joined, &self.label, way, Some(self.applied), self.applying);
                 pass.push(joined.record, before, after, weight);
             }
         }
@@ -354,6 +455,9 @@ impl FlowFeed {
         now: TimestampMs,
         per_second: u32,
     ) -> Result<bool, RuntimeError> {
+        if self.definition.is_none() {
+            return Ok(true);
+        }
         let journal = &pass.recording.journal;
         if self.mature < journal.places().start {
             pass.batch.lost += u64::from(self.waiting_ms.take().is_some());
@@ -385,6 +489,7 @@ impl FlowFeed {
                         pass.batch.unenforced += u64::from(weight);
                     }
                     let truth = joined.truth(&self.label, self.applied);
+                    pass.push_class(&joined, &self.label, Way::Mature(weight), None, self.applied);
                     pass.push(joined.record, None, truth, weight);
                 }
             }

@@ -8,6 +8,7 @@
 //! A request takes one short lock and wakes no task. All analysis runs in batches on a blocking
 //! thread. The data lives outside the supervised task, so a restart of the task keeps it.
 
+mod classified;
 mod early;
 mod files;
 mod intake;

@@ -9,7 +9,7 @@ use verdict_config::definition::TriggerKind;
 use verdict_drift::Finding;
 
 /// The standard errors that prove a loss. The test repeats for months, hence so many.
-const ERRORS_MIN: f64 = 5.0;
+pub(crate) const ERRORS_MIN: f64 = 5.0;
 
 /// The recent state of a model version. Alerts and triggers follow from it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -18,7 +18,7 @@ pub struct ModelHealth {
     pub drifted: Vec<String>,
     /// Serious findings of data quality in 2 of the last 3 closed windows.
     pub quality: Vec<Finding>,
-    /// Each measure that has a baseline and 100 recent rows, whether it fell or not.
+    /// Each measure that has a baseline and enough recent rows, whether it fell or not.
     pub losses: Vec<Loss>,
     /// The estimated accuracy if the model only guesses on rows outside its reference. It is present
     /// if a fifth of the rows are, because the usual estimate has no basis then.
@@ -35,7 +35,8 @@ pub struct Loss {
     pub baseline: f64,
     /// The recent value.
     pub value: f64,
-    /// The standard error of the difference, from both samples.
+    /// The standard error of the difference, from both samples. For a classifier it has an allowance
+    /// for wrong labels.
     pub standard_error: f64,
     /// The recent rows.
     pub rows: u64,

@@ -121,6 +121,9 @@ impl Store {
         let Some(reading) = Reading::new(interface.map(|model| &**model), &scores, risk) else {
             return;
         };
+        if self.is_judged_by_class(entry.decision, call, reading) {
+            return;
+        }
         let classes = model.as_ref().map_or(&[][..], |model| &model.classes);
         // The label of a flow says nothing about a classifier beside its risk models.
         let is_judged =
@@ -147,7 +150,7 @@ impl Store {
         self.detect(&key, flow, !target.is_right(), now);
     }
 
-    fn detect(&mut self, key: &ModelKey, flow: &Name, is_error: bool, at: TimestampMs) {
+    pub(super) fn detect(&mut self, key: &ModelKey, flow: &Name, is_error: bool, at: TimestampMs) {
         let stream = self.streams.entry((key.clone(), Arc::clone(flow))).or_default();
         for detector in stream.update(is_error) {
             let (detector, node, flow) = (detector.to_owned(), self.node_id, flow.to_string());
@@ -157,7 +160,7 @@ impl Store {
 }
 
 /// Returns what a label means for a model, with the position of the true class if it is known.
-fn target_of(
+pub(super) fn target_of(
     reading: Reading,
     scores: &[f32],
     class: Option<usize>,

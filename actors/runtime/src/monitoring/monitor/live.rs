@@ -14,7 +14,7 @@ use super::files;
 use super::intake::Intake;
 use super::prometheus::Prometheus;
 use super::store::Store;
-use crate::labels::{LabelFeed, label_of, retention_warning};
+use crate::labels::{LabelFeed, classifies, label_of, retention_warning};
 use crate::recording::Recording;
 use crate::serving::Serving;
 
@@ -76,6 +76,7 @@ impl LiveStore {
         }
         let mut notes = self.store.plans.flow(&flow.into()).notes.clone();
         notes.extend(match label_of(&self.store.plans.state, flow) {
+            None if classifies(&self.store.plans.state, flow) => None,
             None => {
                 Some(format!("The flow {flow} names no `label`, so its decisions get no labels."))
             }
@@ -106,6 +107,7 @@ impl LiveStore {
             self.store.windows.at(now).count_dropped(DECLINED_WITH_CHARGEBACK, labels.unenforced);
         }
         labels.decisions.iter().for_each(|labelled| self.store.add_labelled(labelled, now));
+        labels.classes.iter().for_each(|change| self.store.add_class_change(change, now));
         labels.positives.iter().for_each(|positive| self.store.add_positive(positive, now));
         if labels.is_behind {
             intake.filling.notify_one();

@@ -60,6 +60,13 @@ impl LabelDefinition {
         let stopping = self.stops.iter().map(|stop| stop.outcome.as_str());
         deciding.chain(stopping).chain([RESOLUTION_OUTCOME, REOPENING_OUTCOME])
     }
+
+    /// Returns whether a decision can be negative without a reviewer. If not, the label names classes.
+    #[must_use]
+    pub fn has_negatives(&self) -> bool {
+        self.silence == Silence::Negative
+            || self.outcomes.iter().any(|rule| rule.means == LabelValue::Negative)
+    }
 }
 
 impl Kind for LabelDefinition {
@@ -89,9 +96,10 @@ impl Kind for LabelDefinition {
         let can_be = |value| self.outcomes.iter().any(|rule| rule.means == value);
         let message = "no decision can be positive: add an outcome that means `positive`";
         check.require(can_be(LabelValue::Positive), "outcomes", message);
-        let has_negatives = self.silence == Silence::Negative || can_be(LabelValue::Negative);
-        let message = "no decision can be negative: add an outcome that means `negative`";
-        check.require(has_negatives, "silence", message);
+        let may_name_classes = self.outcomes.iter().any(LabelRule::may_name_classes);
+        let message = "no decision can be negative: add an outcome that means `negative`, or write \
+                       `silence: negative`. To name classes, add an outcome without `values`";
+        check.require(self.has_negatives() || may_name_classes, "silence", message);
         for (position, rule) in self.outcomes.iter().enumerate().take(RULES_MAX) {
             let path = format!("outcomes[{position}]");
             check.require_name(&format!("{path}.outcome"), Some(&rule.outcome));
