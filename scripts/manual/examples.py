@@ -28,6 +28,8 @@ class Context:
     replacements: dict[str, str] = field(default_factory=dict)
     # A shell script that runs first, as a block of the page would.
     setup: str = ""
+    # Whether the page tells its reader to stop the running node first.
+    stops_node: bool = False
     # Names for scripts/install-tools.
     tools: tuple[str, ...] = ()
 
@@ -69,6 +71,15 @@ CONTEXTS = {
             after='grep -F "$(jq -r .decision_id declined.json)" altered.csv',
             tools=("jq",),
         ),
+    ],
+    "classify-businesses": [
+        Context(
+            "cluster up",
+            before="unset VERDICT_HTTP_ADDRESS VERDICT_CLUSTER_PEER_ADDRESS VERDICT_ADMIN_ADDRESS",
+            stops_node=True,
+        ),
+        # The check downloads no model, so a second small network stands in for BERT.
+        Context("--encoder", replacements={r"--encoder \S+": "--seed 2"}),
     ],
     "clients": [
         Context("verdict.Client(", before='api_key = open("shop.key").read().strip()', after=NO_FALLBACK),

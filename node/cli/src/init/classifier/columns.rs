@@ -14,6 +14,8 @@ use crate::Failure;
 
 /// The rows that show the form of a column.
 const SAMPLE_ROWS: usize = 2_000;
+/// An encoder reads at most so many columns.
+const TEXTS_MAX: usize = 4;
 /// In a table with times, a label with fewer values is the status of a payment.
 const DATED_CLASSES_MIN: usize = 6;
 /// Texts about people and places say nothing about a class, and must not get into a table.
@@ -183,7 +185,8 @@ fn guess_texts(table: &CsvText, columns: &[Column], label: &Column) -> Vec<Colum
 
     let most = candidates.iter().map(|(distinct, _)| *distinct).max().unwrap_or(0);
     candidates.retain(|(distinct, _)| distinct * 2 > most);
-    candidates.into_iter().map(|(_, column)| column.clone()).collect()
+    candidates.sort_by_key(|(distinct, _)| std::cmp::Reverse(*distinct));
+    candidates.into_iter().take(TEXTS_MAX).map(|(_, column)| column.clone()).collect()
 }
 
 #[cfg(test)]
