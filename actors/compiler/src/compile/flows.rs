@@ -10,7 +10,7 @@ use verdict_config::definition::{
     SnoozeDefinition, TableDefinition,
 };
 use verdict_config::flags::FlagSet;
-use verdict_config::{EvaluationVersion, ObjectId, ObjectKind};
+use verdict_config::{Code, EvaluationVersion, Fault, ObjectId, ObjectKind};
 use verdict_consensus::Object;
 use verdict_decisions::{
     CompiledFlow, FlowDependencies, FlowError, FlowFinding, RuleSetDependency,
@@ -93,6 +93,7 @@ impl Compiler<'_> {
             .collect();
         for (name, object) in flows {
             let TypedValue::Flow(definition) = &object.value else { continue };
+            self.check_label(&name, definition);
             let experiments = self.experiments_of_flow(&name);
             let mut inputs = self.collect_inputs(&name, &object, definition, experiments);
             let key = self.flow_key(&object, definition, &inputs, &flags);
@@ -128,6 +129,24 @@ impl Compiler<'_> {
             }
         }
         self.flows = Arc::new(served_flows);
+    }
+
+    /// Refuses a label without negatives, unless the flow classifies. Every risk would be positive.
+    fn check_label(&mut self, name: &str, flow: &FlowDefinition) {
+        let label = flow.label.as_ref().and_then(|label| self.object(ObjectKind::Label, label));
+        let Some(TypedValue::Label(label)) = label.map(|object| &object.value) else { return };
+        if flow.classify.is_some() || label.has_negatives() {
+            return;
+        }
+
+        let message = format!(
+            "no decision can be negative, and the flow has no `classify`: give the label {} an \
+             outcome that means `negative`, or `silence: negative`",
+            label.label
+        );
+        if let Some(id) = id_of(ObjectKind::Flow, name) {
+            self.fault(&id, Fault::new(Code::InvalidValue, "label", message));
+        }
     }
 
     /// Returns a flow with the defaults that depend on its rule sets.

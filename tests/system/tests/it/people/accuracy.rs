@@ -1,4 +1,4 @@
-//! A target accuracy, from the first sampled case to the promotion of another model and its rollback.
+//! The accuracy of classifiers: audits, and a target accuracy from its first sampled case to a rollback.
 
 use std::collections::BTreeMap;
 
@@ -73,6 +73,80 @@ fn correct_an_unclear_case(team: &Team) {
     team.ok("operator", "POST /v1/queues/desk/cases", &again);
     resolve(json!({ "reason": "legitimate", "code": "27" }));
     eventually(measured, |classifier| classifier["unknown_examples"] == json!(["27"]));
+}
+
+/// Returns the decisions of some payments, each with its id and its class.
+fn classify_many(team: &Team, count: u64) -> BTreeMap<String, Json> {
+    let items: Vec<Json> = (0..count).map(|number| Payment::numbered(number).request()).collect();
+    let batch = team.ok("decider", "POST /v1/decisions/kinds:batch", &json!({ "items": items }));
+    let read = |item: &Json| {
+        let decision = item.get("decision").unwrap_or(item);
+        assert_eq!(decision["outcome"], "approve", "{item}");
+        let id = decision["decision_id"].as_str().unwrap().to_owned();
+        (id, decision["classification"]["label"].clone())
+    };
+    batch["items"].as_array().unwrap().iter().map(read).collect()
+}
+
+fn report_classes(team: &Team, classes: &[(String, Json)]) {
+    let outcome = |(id, class): &(String, Json)| json!({ "id": id, "decision_id": id, "metric": "true_kind", "value": class });
+    let outcomes: Vec<Json> = classes.iter().map(outcome).collect();
+    team.ok("operator", "POST /v1/outcomes", &json!({ "outcomes": outcomes }));
+}
+
+/// Waits until the model has so many labels, and returns its accuracy.
+fn monitored_accuracy(team: &Team, labels: u64) -> Json {
+    let read = || team.get("viewer", "/v1/models/champion/monitoring");
+    let report = eventually(read, |report| report["labels_total"] == labels);
+    report["accuracy"]["range"].clone()
+}
+
+#[test]
+fn audits_measure_a_classifier_and_corrections_count_only_if_they_cover_its_decisions() {
+    let team = Team::new(&["eu"], "", json!({}));
+    run(&team.cluster, &push_arguments("champion"));
+    let int = json!({ "type": "int" });
+    let mut flow = json!({ "flow": "kinds", "review": { "queue": "desk", "audits_per_day": 16 },
+        "fields": { "card": { "type": "symbol" }, "amount": int, "distance": int, "abroad": int },
+        "classify": { "scheme": "kinds", "model": "champion" } });
+    team.put(&[put("flow", "kinds", &flow)]);
+
+    // Half of the daily number opens at once. Two of these get a class that the model lacks.
+    let classes: BTreeMap<_, _> = (0..3).flat_map(|_| classify_many(&team, 200)).collect();
+    team.wait_for_open(8);
+    for number in 1..=8 {
+        let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"].clone();
+        assert_eq!(case["audit"], true);
+        let class = &classes[case["decisions"][0].as_str().unwrap()];
+        let code = if number <= 2 { &json!("clinic") } else { class };
+        let resolve = format!("POST /v1/cases/{}:resolve", case["id"]);
+        team.ok("ann", &resolve, &json!({ "reason": "legitimate", "code": code }));
+        if number == 1 {
+            assert_eq!(monitored_accuracy(&team, 1), Json::Null);
+            assert!(team.text("viewer", "admin monitor champion").contains("accuracy is unknown"));
+        }
+    }
+    let audited = monitored_accuracy(&team, 8);
+    assert_eq!(audited["value"], 0.75);
+
+    // A label that can only be positive is for a flow that classifies.
+    let label = json!({ "label": "kind", "mature_after": "0s", "silence": "unknown",
+        "outcomes": [{ "outcome": "true_kind", "means": "positive" }] });
+    let risk = json!({ "flow": "risk", "label": "kind", "fields": { "amount": int } });
+    let changes = json!({ "changes": [put("label", "kind", &label), put("flow", "risk", &risk)] });
+    let refusal = send(&team.cluster, 0, "/v1/changes", changes).body.to_string();
+    assert!(refusal.contains("no decision can be negative"), "{refusal}");
+    flow["label"] = "kind".into();
+    team.put(&[put("label", "kind", &label), put("flow", "kinds", &flow)]);
+
+    let mut reported = Vec::from_iter(classify_many(&team, 192));
+    let (mistakes, others) = reported.split_at_mut(38);
+    mistakes.iter_mut().for_each(|(_, class)| *class = 62.into());
+    report_classes(&team, mistakes);
+    assert_eq!(monitored_accuracy(&team, 46), audited);
+
+    report_classes(&team, others);
+    assert_eq!(monitored_accuracy(&team, 200)["value"], 0.8);
 }
 
 #[test]
