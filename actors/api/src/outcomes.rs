@@ -67,7 +67,8 @@ pub struct ReportedOutcome {
     #[schemars(with = "ObservedTime")]
     pub at: Option<TimestampMs>,
     /// The system or team that observed it. An operator can take the labels of one source out of
-    /// the training sets. It is stored unencrypted, so it must not name a person.
+    /// the training sets. It is stored unencrypted, so it must not name a person. `random_sample`
+    /// says that the decision was chosen at random for this label of its class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 64))]
     pub source: Option<String>,
