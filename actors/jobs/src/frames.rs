@@ -13,7 +13,7 @@ use std::io::{self, Read};
 
 use serde::{Deserialize, Serialize};
 use verdict_engines::ModelFiles;
-use verdict_learning::set::{SetRow, TrainingSet};
+use verdict_learning::set::{RowContext, SetRow, TrainingSet};
 
 use crate::order::{Event, Order};
 
@@ -92,7 +92,7 @@ fn encode_rows(rows: &mut impl Iterator<Item = SetRow>) -> io::Result<Vec<u8>> {
         && let Some(row) = rows.next()
     {
         bincode::serde::encode_into_std_write(
-            (&row, row.context),
+            (&row, row.context, row.context.provenance),
             &mut payload,
             bincode::config::standard(),
         )
@@ -145,9 +145,9 @@ pub(crate) fn append_file(files: &mut ModelFiles, payload: &[u8]) -> io::Result<
 pub(crate) fn append_rows(set: &mut TrainingSet, mut payload: &[u8]) -> io::Result<()> {
     let config = bincode::config::standard().with_limit::<PAYLOAD_BYTES_MAX>();
     while !payload.is_empty() {
-        let ((row, context), length): ((SetRow, _), _) =
+        let ((row, context, provenance), length): ((SetRow, RowContext, _), _) =
             bincode::serde::decode_from_slice(payload, config).map_err(invalid)?;
-        set.push(SetRow { context, ..row });
+        set.push(SetRow { context: RowContext { provenance, ..context }, ..row });
         payload = payload.get(length..).unwrap_or_default();
     }
     Ok(())

@@ -6,5 +6,7 @@ pub(crate) mod checks;
 mod query;
 mod revealed;
 
-pub use query::{PlanError, check_field, find_column, hash_computed, is_window, plan_query};
+pub use query::{
+    PlanError, check_field, find_column, hash_computed, is_window, plan_query, retrains_classifier,
+};
 pub use revealed::{revealed_by, sensitive_inputs};

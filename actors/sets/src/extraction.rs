@@ -2,6 +2,7 @@
 //!
 //! It holds a lock of the journal only while it copies a page of an index, so decisions do not wait.
 
+mod classes;
 mod events;
 
 use std::collections::BTreeMap;
@@ -168,7 +169,8 @@ impl Reader<'_> {
         let mature_ms = query.as_of.0.saturating_sub(self.label.mature_after_ms());
         let first_ms = query.window_start().0;
         let has_history = query.has_whole_history() && !of_imports;
-        let reads_young = query.stage.is_some() || self.naming.codes_are_final;
+        let is_classifier = query.classifier.is_some();
+        let reads_young = query.stage.is_some() || is_classifier || self.naming.codes_are_final;
         self.cutoffs = cutoffs;
 
         let mut page = Page::default();
@@ -189,7 +191,9 @@ impl Reader<'_> {
                     at if Some(TimestampMs(at)) < cutoffs.full_from => {
                         Err(LeftOut::BeyondRowsMax.into())
                     }
-                    _ if !cutoffs.may_admit(id.0) => Err(LeftOut::NotSampled.into()),
+                    _ if !is_classifier && !cutoffs.may_admit(id.0) => {
+                        Err(LeftOut::NotSampled.into())
+                    }
                     _ if of_imports => self.read_imported_row(Listed { place, id }),
                     _ => self.read_row(Listed { place, id }),
                 };
@@ -318,8 +322,23 @@ impl Reader<'_> {
         Ok(source.draft(row, query, &self.columns, self.access.journal()))
     }
 
-    /// Returns a row without cells. An outcome outranks the label that an imported event came with.
+    /// Returns a row without cells.
     fn label_row(
+        &mut self,
+        subject: Subject,
+        outcome: Outcome,
+        origin: Origin,
+        control_weight: Option<f64>,
+    ) -> Result<SetRow, Stop> {
+        if self.query.classifier.is_some() {
+            self.label_by_class(subject, outcome, origin, control_weight)
+        } else {
+            self.label_by_fate(subject, outcome, origin, control_weight)
+        }
+    }
+
+    /// An outcome outranks the label that an imported event came with.
+    fn label_by_fate(
         &mut self,
         subject: Subject,
         outcome: Outcome,

@@ -27,7 +27,8 @@ const PART_BYTES: usize = 256 << 10;
 /// The most memory that a forged length can make the decoder allocate.
 const DECODED_BYTES_MAX: usize = 256 << 20;
 
-/// A row. With sealed cells, its own are empty. Its context follows if the query has a `stage`.
+/// A row. With sealed cells, its own are empty. Its context follows if the query has a `stage`, and
+/// its provenance if it has a `classifier`.
 type StoredRow = (SetRow, Option<Vec<u8>>);
 
 fn encode(value: &impl Serialize) -> Result<Vec<u8>, RuntimeError> {
@@ -103,6 +104,9 @@ impl Writer<'_> {
             if set.manifest.query.stage.is_some() {
                 part.extend(encode(&row.context)?);
             }
+            if set.is_for_classifier() {
+                part.extend(encode(&row.context.provenance)?);
+            }
             if part.len() > PART_BYTES {
                 self.write_part(&std::mem::take(&mut part))?;
             }
@@ -160,6 +164,9 @@ fn read_set(journal: &Journal, file: &mut impl Read) -> Option<TrainingSet> {
             }
             if set.manifest.query.stage.is_some() {
                 row.context = decode(&mut rest)?;
+            }
+            if set.is_for_classifier() {
+                row.context.provenance = decode(&mut rest)?;
             }
             set.push(row);
         }

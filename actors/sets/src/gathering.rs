@@ -11,7 +11,7 @@ use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_journal::{JournalId, Place};
-use verdict_learning::set::{Candidate, LeftOut, SetRow, TrainingSet};
+use verdict_learning::set::{Candidate, LeftOut, SetRow, TrainingSet, can_name_class};
 
 use crate::backfill::Backfill;
 use crate::columns::Columns;
@@ -111,7 +111,7 @@ impl<J: Journals> Gathering<'_, J> {
         for _ in 0..PAGES_MAX {
             let cutoffs = self.selection.cutoffs();
             let full_from = cutoffs.full_from;
-            let request = if self.query.stage.is_some() {
+            let request = if covers_traffic(self.query) {
                 PageRequest::Traffic { before, of_imports, cutoffs }
             } else if of_imports {
                 PageRequest::Imports { before, full_from }
@@ -160,17 +160,24 @@ impl<J: Journals> Gathering<'_, J> {
     }
 }
 
+const fn covers_traffic(query: &SetQuery) -> bool {
+    query.stage.is_some() || query.classifier.is_some()
+}
+
 /// Returns whether a journal can have given this row.
 fn fits(query: &SetQuery, DraftRow { row, .. }: &DraftRow) -> bool {
     let is_finite = |cell: &ModelValue| !matches!(cell, ModelValue::Number(it) if !it.is_finite());
-    let has_class = query.label.as_ref().is_some_and(|label| label.classes.contains(&row.label));
+    let has_class = query.label.as_ref().is_some_and(|label| {
+        label.classes.contains(&row.label)
+            || (query.classifier.is_some() && can_name_class(&row.label, &label.classes))
+    });
     let context = &row.context;
 
     row.cells.len() == query.columns.len()
         && row.cells.iter().all(is_finite)
         && row.at <= query.as_of
         && (1.0..f64::INFINITY).contains(&row.weight)
-        && (has_class || (query.stage.is_some() && !row.has_label()))
+        && (has_class || (covers_traffic(query) && !row.has_label()))
         && [context.traffic, context.arrived] == [1.0; 2]
         && context.money.into_iter().chain(context.score).all(f64::is_finite)
 }

@@ -34,7 +34,7 @@ pub enum PageRequest {
         /// As for [`Self::Rows`].
         full_from: Option<TimestampMs>,
     },
-    /// Rows with and without a label, newest first, for a query with `stage`.
+    /// Rows with and without a label, newest first, for a query with `stage` or `classifier`.
     Traffic {
         /// As for [`Self::Rows`].
         before: Place,
@@ -127,15 +127,16 @@ pub(super) struct DraftRow {
 /// A row with its context. The row's own encoding lacks it, because stored sets and their hashes do.
 mod with_context {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
-    use verdict_learning::set::{RowContext, SetRow};
+    use verdict_learning::set::{Provenance, RowContext, SetRow};
 
     pub fn serialize<S: Serializer>(row: &SetRow, serializer: S) -> Result<S::Ok, S::Error> {
-        (row, &row.context).serialize(serializer)
+        (row, &row.context, row.context.provenance).serialize(serializer)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SetRow, D::Error> {
-        let (row, context) = <(SetRow, RowContext)>::deserialize(deserializer)?;
-        Ok(SetRow { context, ..row })
+        let (row, context, provenance) =
+            <(SetRow, RowContext, Provenance)>::deserialize(deserializer)?;
+        Ok(SetRow { context: RowContext { provenance, ..context }, ..row })
     }
 }
 

@@ -11,6 +11,7 @@ use verdict_training::{Leak, find_leaks, row_hash};
 
 use crate::report::{list, measured, result};
 use crate::rows::{Row, Table, thin};
+use crate::set::{LeftOut, NEW_CLASS_UNITS_MIN};
 use crate::split::{Split, TITLES_TEST_MIN};
 
 /// The largest share of rows whose label the champion does not have.
@@ -24,18 +25,19 @@ const OLD_ROWS_MIN: usize = 100;
 /// The change of a column's share of missing values that is a shift at any number of rows.
 const MISSING_CHANGE_MIN: f64 = 0.25;
 
-/// The default of `gates.labels_min` for a model from titles.
-const TITLES_LABELS_MIN: u64 = 80;
+/// The default of `gates.labels_min` for a classifier.
+const CLASSIFIER_LABELS_MIN: u64 = 80;
 
-/// Returns the limits of a job. Titles know every code, so they lower the defaults that count labels.
+/// Returns the limits of a job. A classifier keeps its classes by its titles or its own answers, so it
+/// needs fewer labels by default.
 #[must_use]
-pub fn choose_limits(written: &LearningGates, corrects_titles: bool) -> LearningGates {
+pub fn choose_limits(written: &LearningGates, needs_few: bool) -> LearningGates {
     let defaults = LearningGates::default();
     let mut limits = written.clone();
-    if corrects_titles && limits.labels_min == defaults.labels_min {
-        limits.labels_min = TITLES_LABELS_MIN;
+    if needs_few && limits.labels_min == defaults.labels_min {
+        limits.labels_min = CLASSIFIER_LABELS_MIN;
     }
-    if corrects_titles && limits.class_labels_min == defaults.class_labels_min {
+    if needs_few && limits.class_labels_min == defaults.class_labels_min {
         limits.class_labels_min = 0;
     }
     limits
@@ -43,7 +45,12 @@ pub fn choose_limits(written: &LearningGates, corrects_titles: bool) -> Learning
 
 /// Runs all checks. Without enough labels it leaves out those that need rows.
 pub fn run(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> Vec<GateResult> {
-    let mut checks = vec![check_labels(table, limits), check_known_labels(table)];
+    let known_labels = if table.set.is_for_classifier() {
+        describe_new_classes(table)
+    } else {
+        check_known_labels(table)
+    };
+    let mut checks = vec![check_labels(table, limits), known_labels];
     if checks[0].passed {
         checks.extend([
             check_classes(table, limits),
@@ -86,6 +93,38 @@ fn check_known_labels(table: &Table<'_>) -> GateResult {
     measured(result, share, Some(UNKNOWN_SHARE_MAX))
 }
 
+/// A class that a classifier cannot learn yet holds up no other one. The set has only those unknown
+/// labels that may be quoted.
+fn describe_new_classes(table: &Table<'_>) -> GateResult {
+    let manifest = &table.set.manifest;
+    let known = manifest.query.label.as_ref().map_or(&[][..], |label| &label.classes);
+    let unknown = manifest.labels.keys().filter(|class| !known.contains(class));
+    let (added, refused): (Vec<&String>, Vec<&String>) =
+        unknown.partition(|class| table.champion.labels.contains(class));
+
+    let mut sentences = Vec::new();
+    if !added.is_empty() {
+        sentences.push(format!("The challenger adds {}, which the champion lacks.", list(added)));
+    }
+    if !refused.is_empty() {
+        sentences.push(format!(
+            "The champion lacks {}, and these rows are left out. Write `method: auto`, or train a \
+             model with these classes in its titles or levels.",
+            list(refused)
+        ));
+    }
+    if let Some(rows) = manifest.left_out.get(LeftOut::WithoutClass.as_str()) {
+        sentences.push(format!(
+            "{rows} labels name a class that the champion lacks, and are left out. A new class needs \
+             {NEW_CLASS_UNITS_MIN} units with one spelling, from codes or from outcomes with a decision_id."
+        ));
+    }
+    if sentences.is_empty() {
+        sentences.push("The champion has every label of the set.".to_owned());
+    }
+    result("known_labels", true, sentences.join(" "))
+}
+
 fn check_classes(table: &Table<'_>, limits: &LearningGates) -> GateResult {
     // Among many labels some are always rare, and replay supplies these.
     let (rows, kind) =
@@ -100,7 +139,10 @@ fn check_classes(table: &Table<'_>, limits: &LearningGates) -> GateResult {
 }
 
 fn check_split(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> GateResult {
-    if split.corrects_titles {
+    if split.learns_answers && (split.calibration.is_empty() || split.train.is_empty()) {
+        return result("split", false, "The labels have too few distinct inputs: wait for more.");
+    }
+    if split.corrects_titles || split.learns_answers {
         let accepts_loss = limits.gain_min.is_some_and(|margin| margin < 0.0);
         let detail =
             format!("The test needs {TITLES_TEST_MIN} labels that the champion has not learnt.");

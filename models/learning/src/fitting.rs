@@ -1,11 +1,14 @@
 //! The fits of a job that chooses its own rows: for the look-back, for the test, and on all rows.
 
+mod classes;
+
 use verdict_config::TimestampMs;
 use verdict_config::definition::LearningMethod;
 use verdict_engines::{Model, NeuralError};
 use verdict_stats::random::SeededRandom;
 use verdict_training::{
     Network, Retrained, Retraining, Sampling, ScopedHost, TrainHost, retrain, retrain_on_sample,
+    with_features,
 };
 
 use crate::gates::is_clearly_better;
@@ -33,6 +36,8 @@ const RANDOM_PURPOSE: u64 = 0x6669_7474_696e;
 pub struct Fitter<'a> {
     pub task: &'a Task,
     pub champion: &'a Model,
+    /// The number of classes before those that the job adds.
+    pub known_classes: usize,
     pub method: LearningMethod,
     pub table: &'a Table<'a>,
     /// The stopped payments with their drawn labels.
@@ -210,12 +215,16 @@ impl<'a> Fitter<'a> {
         sampling: Option<Sampling>,
         host: &mut dyn TrainHost,
     ) -> Result<Retrained, NeuralError> {
+        let train = &self.table.labelled(&split.train);
+        let grows = split.learns_answers && self.method == LearningMethod::WarmStart;
+        let grown = grows.then(|| with_features(self.champion, &train.rows)).flatten();
+
         let retraining = Retraining {
-            champion: self.champion,
+            champion: grown.as_ref().unwrap_or(self.champion),
             method: self.method,
             options: &self.task.definition.options,
             seed: self.task.seed,
-            train: &self.table.labelled(&split.train),
+            train,
             old_rows: split.replayed,
             calibration: &self.table.labelled(&split.calibration),
         };

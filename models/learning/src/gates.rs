@@ -1,6 +1,7 @@
 //! The gates of a challenger. Each compares weighted Brier scores on the same rows, unless it says
 //! otherwise.
 
+mod classes;
 mod decisions;
 mod detection;
 mod measures;
@@ -10,15 +11,18 @@ use std::collections::BTreeSet;
 
 use verdict_config::definition::{GateResult, LearningGates};
 use verdict_engines::{Model, NeuralError};
+use verdict_labels::origin::Stratum;
 use verdict_stats::ranking::{Mass, Ranking};
 use verdict_stats::testing::normal_critical;
 use verdict_suites::paired::NormalEstimate;
 use verdict_training::row_hash;
 
 use crate::error::LearningError;
+use crate::origins::Origins;
 use crate::report::{measured, result, round};
 use crate::rows::{Row, Scores, Table};
 use crate::split::Split;
+pub use classes::ClassTrial;
 pub use decisions::{Backtest, Rivals};
 pub use detection::amounts;
 use measures::{brier_loss, brier_losses, weighted_mean};
@@ -45,7 +49,7 @@ const CHOICE_ALPHA: f64 = 0.025;
 /// The scores of one model on the rows that judge it.
 #[derive(Debug)]
 pub struct Scored {
-    test: Scores,
+    pub test: Scores,
     held_out: Scores,
 }
 
@@ -127,8 +131,10 @@ impl Trial<'_> {
             self.judge_base_rate(&new, &scored),
             self.judge_calibration(&scored),
             self.judge_inversion(),
-            self.judge_forgetting(&scored),
         ];
+        if !self.table.set.is_for_classifier() {
+            gates.push(self.judge_forgetting(&scored));
+        }
         gates.extend(self.judge_detection(&scored));
         gates.extend(self.judge_unseen(&rises));
         gates.extend(self.slices.iter().map(|column| self.judge_slice(*column, &rises)));
@@ -148,7 +154,9 @@ impl Trial<'_> {
     fn judge_base_rate(&self, new: &[f64], challenger: &Scored) -> GateResult {
         let test = &self.split.test;
         let tested: BTreeSet<u128> = test.iter().map(|row| row.stored.decision).collect();
-        let earlier = self.table.rows.iter().filter(|row| !tested.contains(&row.stored.decision));
+        // A classifier's labels may all be corrections to one class.
+        let known = if self.split.learns_answers { &self.split.train } else { &self.table.rows };
+        let earlier = known.iter().filter(|row| !tested.contains(&row.stored.decision));
         let shares = self.table.shares(&earlier.copied().collect::<Vec<_>>());
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
         let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
@@ -216,7 +224,7 @@ impl Trial<'_> {
              {old:.4}, or gates.calibration_max of {allowed}."
         );
         let mut limit = allowed.max(old);
-        if self.split.corrects_titles {
+        if self.split.corrects_titles || self.split.learns_answers {
             let noise = CALIBRATION_NOISE / (self.split.test.len() as f64).sqrt();
             detail += &format!(" The size of the test adds {noise:.4}.");
             limit += noise;
@@ -228,11 +236,19 @@ impl Trial<'_> {
     /// the flip: drift takes its AUC towards 0.5, but a flip takes it far below. So does a
     /// new fraud if the known one is declined, but that leaves the label rate near the expected one.
     fn judge_inversion(&self) -> GateResult {
-        let (rows, limit) = (&self.split.test, self.limits.champion_auc_min);
-        let Some(auc) = measures::mean_auc(&self.champion.test, rows, &self.table.counts(rows))
-        else {
+        let limit = self.limits.champion_auc_min;
+        let is_classifier = self.table.set.is_for_classifier();
+        let (rows, scores) = self.select_fair_rows();
+        if is_classifier && rows.len() < GROUP_ROWS_MIN {
+            let detail =
+                "Not measured: too few test labels are a random sample of confident answers.";
+            return result("inversion", true, detail);
+        }
+
+        let Some(auc) = measures::mean_auc(&scores, &rows, &self.table.counts(&rows)) else {
             // Among a thousand codes, none may occur twice.
-            let passed = self.split.corrects_titles && self.table.classes() > rows.len();
+            let passed =
+                is_classifier || (self.split.corrects_titles && self.table.classes() > rows.len());
             return result("inversion", passed, "The test rows have too few labels for an AUC.");
         };
         let most =
@@ -248,6 +264,18 @@ impl Trial<'_> {
                 " The label rate shows no flip, so this is a pattern that the champion misses.";
         }
         measured(result("inversion", passed, detail), most, Some(limit))
+    }
+
+    /// Returns the test rows that can judge the champion, with its scores. A classifier is always
+    /// wrong on corrections, and often on reviews.
+    fn select_fair_rows(&self) -> (Vec<Row<'_>>, Scores) {
+        let origins = self.table.set.is_for_classifier().then(|| Origins::new(self.table));
+        let is_fair = |row: &Row<'_>| {
+            let is_confident = row.stored.context.provenance.stratum == Stratum::Confident;
+            origins.as_ref().is_none_or(|origins| is_confident && origins.is_random(row))
+        };
+        let scored = self.split.test.iter().copied().zip(self.champion.test.iter().cloned());
+        scored.filter(|(row, _)| is_fair(row)).unzip()
     }
 
     /// Returns whether flipped labels could have the rate of the test rows.

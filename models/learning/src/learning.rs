@@ -1,10 +1,12 @@
 //! The steps of a job, from a set to a tested challenger.
 
+mod classifier;
+
 use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod, LearningReport};
 use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_engines::{Model, NeuralError};
 use verdict_training::{
-    Retrained, StoredOptions, TrainHost, keeps_titles, resolve_method, upgrade_titles,
+    Retrained, ScopedHost, StoredOptions, TrainHost, keeps_titles, resolve_method, upgrade_titles,
     with_traffic_profile,
 };
 
@@ -13,7 +15,7 @@ use crate::coverage::Coverage;
 use crate::declines::Declines;
 use crate::error::LearningError;
 use crate::fitting::{Fitted, Fitter};
-use crate::gates::{self, Backtest, Rivals, Scored, Trial};
+use crate::gates::{self, Backtest, ClassTrial, Rivals, Scored, Trial};
 use crate::hidden_frauds::HiddenFrauds;
 use crate::rows::{Table, has_text, label_by_risk};
 use crate::set::{SetRow, TrainingSet};
@@ -21,7 +23,7 @@ use crate::split::Split;
 use crate::summary::{TEST_PREFIX, describe_full_reviews, record_positives};
 use crate::task::Task;
 use crate::traffic::Traffic;
-use crate::{checks, report, suspicion};
+use crate::{answers, checks, report, suspicion};
 
 /// The default of `data.replay`.
 pub const REPLAY_SHARE: f64 = 0.3;
@@ -53,12 +55,42 @@ pub fn learn(
     set: &TrainingSet,
     host: &mut dyn TrainHost,
 ) -> Result<Learned, LearningError> {
+    let resolved = validate(&task.definition, champion.manifest())?;
+    let (method, fallback) = classifier::choose_methods(&task.definition, champion, set, resolved);
+    let first = attempt(task, champion, set, method, host)?;
+
+    let has_trained = !first.learned.report.gates.is_empty();
+    let could_be_better = first.learned.model.is_none() || first.lacks_classes;
+    let Some(fallback) = fallback.filter(|_| has_trained && could_be_better) else {
+        return Ok(first.learned);
+    };
+    let scoped = &mut ScopedHost::new(host, fallback.as_str());
+    let second = attempt(task, champion, set, fallback, scoped)?.learned;
+    Ok(if second.model.is_some() { second } else { first.learned })
+}
+
+/// The result of one method.
+struct Attempt {
+    learned: Learned,
+    /// Whether a class had no row to learn from.
+    lacks_classes: bool,
+}
+
+fn attempt(
+    task: &Task,
+    champion: &Model,
+    set: &TrainingSet,
+    method: LearningMethod,
+    host: &mut dyn TrainHost,
+) -> Result<Attempt, LearningError> {
     let definition = &task.definition;
-    let method = validate(definition, champion.manifest())?;
     let is_refitted = chooses_rows(definition, champion.manifest(), method, set);
 
     let upgraded = if set.has_final_codes() { upgrade_titles(champion)? } else { None };
     let start = upgraded.as_ref().unwrap_or(champion);
+    let extended = classifier::add_classes(start, set, method);
+    let start = extended.as_ref().unwrap_or(start);
+    let manifest = extended.as_ref().unwrap_or(champion).manifest();
 
     host.stage("checking the set");
     let screened = if task.finds_bad_data {
@@ -67,37 +99,38 @@ pub fn learn(
         Screened::unchecked(set)
     };
     let data = &definition.data;
-    let table = &Table::new(&screened.set, champion.manifest(), data.recent_rows, is_refitted)?;
-    let mut split = if is_refitted {
-        Split::by_arrival(table)
-    } else if keeps_titles(start, method, &definition.options) {
-        Split::for_titles(table)
-    } else {
-        Split::new(table, method, data.replay.unwrap_or(REPLAY_SHARE), task.seed)
-    };
+    let table = &Table::new(&screened.set, manifest, data.recent_rows, is_refitted)?;
+    let mut split = choose_split(task, table, start, method, is_refitted);
 
     let limits = &definition.gates;
     let slices = gates::slice_columns(table, &limits.slices)?;
     let amounts = gates::amounts(table, &split.test, limits)?;
     let (mut report, suspicions) = check(task, &screened, table, &split);
     if !suspicions.is_empty() || !have_passed(&report.checks) {
-        return Ok(Learned { method, report: report::bound(report), suspicions, model: None });
+        let learned = Learned { method, report: report::bound(report), suspicions, model: None };
+        return Ok(Attempt { learned, lacks_classes: false });
     }
 
     // The champion comes first, so that its failure wastes no training.
     let scored = Scored::new(champion, table, &split).map_err(LearningError::Champion)?;
     let declines = &Declines::new(table, champion).map_err(LearningError::Champion)?;
+    let answer_limits = set.manifest.query.classifier;
+    let answers = answer_limits.map(|limits| answers::collect(table, champion, limits));
+    let mut answers = answers.transpose().map_err(LearningError::Champion)?.unwrap_or_default();
     if host.should_stop() {
         return Err(NeuralError::Interrupted.into());
     }
 
     let declined = &declines.draw_labels(table);
     let hidden = HiddenFrauds::new(table, champion).map_err(LearningError::Champion)?;
-    let fitter = Fitter { task, champion: start, method, table, declined, hidden };
+    let known_classes = champion.manifest().labels.len();
+    let fitter = Fitter { task, champion: start, known_classes, method, table, declined, hidden };
     let Fitted { challenger: mut retrained, tested } = if is_refitted {
         fitter.fit_all(&split, host)?
     } else if split.corrects_titles {
         fitter.fit_titles(&split, host)?
+    } else if split.learns_answers {
+        fitter.fit_classes(&mut split, &mut answers, &scored.test, host)?
     } else {
         split.add_declined(declined);
         fitter.fit_once(&split, host)?
@@ -107,14 +140,13 @@ pub fn learn(
     let traffic = &Traffic::new(table, declined, definition);
     if set.manifest.query.stage.is_some() {
         retrained.model = describe_traffic(retrained.model, table, traffic)?;
+    } else if split.learns_answers {
+        retrained.model = classifier::describe_traffic(retrained.model, table, traffic)?;
     }
     if let Some(tested) = tested.as_ref().filter(|_| is_refitted) {
         let manifest = retrained.model.manifest_mut();
         report.notes.extend(record_positives(table, manifest));
-        for (name, value) in gates::measure(tested, table, &split.test)? {
-            let key = format!("{TEST_PREFIX}{name}");
-            manifest.metrics.extend(value.and_then(report::round).map(|value| (key, value)));
-        }
+        record_test(manifest, tested, table, &split)?;
     }
 
     let challenger = stamp(&retrained, task, table, &split)?;
@@ -129,6 +161,12 @@ pub fn learn(
     let is_refitted = is_refitted || split.corrects_titles;
     let trial = Trial { table, split, limits, slices, amounts, champion: scored, is_refitted };
     report.gates = trial.run(tested);
+    let rivals = Rivals { champion, tested, challenger: &challenger };
+    let has_outputs = report.gates.first().is_some_and(|finite| finite.passed);
+    if let Some(answer_limits) = answer_limits.filter(|_| has_outputs) {
+        let trial = ClassTrial { table, split, answers: &answers, limits, answer_limits };
+        report.gates.extend(trial.run(&rivals)?);
+    }
     if let Some(policy) = task.policy {
         let let_in_max = limits.declines_let_in_max;
         let backtest = Backtest {
@@ -140,7 +178,6 @@ pub fn learn(
             let_in_max,
             accepts_loss,
         };
-        let rivals = Rivals { champion, tested, challenger: &challenger };
         let comparison = backtest.run(&rivals, &mut report.gates)?;
         report.notes.extend(describe_full_reviews(&comparison));
         report.comparison = Some(comparison);
@@ -152,7 +189,42 @@ pub fn learn(
     }
 
     let model = have_passed(&report.gates).then_some(challenger);
-    Ok(Learned { method: retrained.method, report: report::bound(report), suspicions, model })
+    let learned =
+        Learned { method: retrained.method, report: report::bound(report), suspicions, model };
+    Ok(Attempt { learned, lacks_classes: table.counts(&split.train).contains(&0) })
+}
+
+fn choose_split<'a>(
+    task: &Task,
+    table: &Table<'a>,
+    start: &Model,
+    method: LearningMethod,
+    is_refitted: bool,
+) -> Split<'a> {
+    let LearningDefinition { data, options, .. } = &task.definition;
+    if is_refitted {
+        Split::by_arrival(table)
+    } else if keeps_titles(start, method, options) {
+        Split::for_titles(table)
+    } else if table.set.is_for_classifier() && method != LearningMethod::Online {
+        Split::for_classifier(table, task.seed)
+    } else {
+        Split::new(table, method, data.replay.unwrap_or(REPLAY_SHARE), task.seed)
+    }
+}
+
+/// Writes the measures on the test rows into a challenger that has learnt these rows.
+fn record_test(
+    manifest: &mut ModelManifest,
+    tested: &Model,
+    table: &Table<'_>,
+    split: &Split<'_>,
+) -> Result<(), NeuralError> {
+    for (name, value) in gates::measure(tested, table, &split.test)? {
+        let key = format!("{TEST_PREFIX}{name}");
+        manifest.metrics.extend(value.and_then(report::round).map(|value| (key, value)));
+    }
+    Ok(())
 }
 
 /// Returns whether a job chooses its look-back, takes young rows, and fits on all rows after the test.
@@ -184,7 +256,8 @@ fn check(
     split: &Split<'_>,
 ) -> (LearningReport, Vec<String>) {
     let definition = &task.definition;
-    let limits = checks::choose_limits(&definition.gates, split.corrects_titles);
+    let needs_few = split.corrects_titles || split.learns_answers;
+    let limits = checks::choose_limits(&definition.gates, needs_few);
     let mut report = LearningReport {
         checks: checks::run(table, split, &limits),
         notes: report::bias_notes(table.set),

@@ -9,6 +9,7 @@
 //! The trade-off: the newest labels say most about a new fraud, and they are also the only fair
 //! test. So the gates on labels judge the recipe without them, and the challenger then learns them.
 
+mod answers;
 mod bad_data;
 mod checks;
 mod coverage;
@@ -18,6 +19,7 @@ mod fitting;
 mod gates;
 mod hidden_frauds;
 mod learning;
+mod origins;
 mod pace;
 mod policy;
 mod report;

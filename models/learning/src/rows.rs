@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use verdict_config::model::{ColumnKind, ModelManifest, ModelRow, ModelScores};
 use verdict_engines::{Model, NeuralError};
-use verdict_training::LabelledRows;
+use verdict_training::{LabelledRows, is_in_part, row_hash};
 
 use crate::error::LearningError;
 use crate::set::{SetRow, TrainingSet};
@@ -16,6 +16,11 @@ pub const RECENT_ROWS: usize = 5_000;
 const RECENT_ROWS_OF_LABEL: usize = 300;
 /// The rows that a model scores at once, which bounds the copies of their cells.
 const SCORED_AT_ONCE: usize = 4_096;
+/// The shares of a classifier's inputs with and without a label that no job learns.
+const RESERVED_LABELS_SHARE: f64 = 0.15;
+const RESERVED_ANSWERS_SHARE: f64 = 0.2;
+/// The seed that selects these inputs. It is fixed, so no champion from a job has learnt them either.
+const RESERVED_SEED: u64 = 0x7265_7365_7276;
 
 /// The probability of each class, for each row.
 pub type Scores = Vec<Vec<f32>>;
@@ -111,7 +116,8 @@ impl<'a> Table<'a> {
         has_text(self.champion)
     }
 
-    /// Returns a model's outputs, if each has one probability for each label.
+    /// Returns a model's outputs, if each has one probability for each label. The classes that a job
+    /// adds have the probability 0 in the champion's outputs.
     pub fn predict(
         &self,
         model: &Model,
@@ -122,6 +128,11 @@ impl<'a> Table<'a> {
             let inputs: Vec<ModelRow> = chunk.iter().map(|row| self.cells(row)).collect();
             let done = outputs.len();
             outputs.extend(model.predict(&inputs).map_err(|error| error.moved_by(done))?);
+        }
+
+        let own_classes = model.manifest().labels.len();
+        for output in outputs.iter_mut().filter(|output| output.scores.len() == own_classes) {
+            output.scores.resize(self.classes().max(own_classes), 0.0);
         }
 
         let is_valid = |output: &ModelScores| {
@@ -148,8 +159,14 @@ impl<'a> Table<'a> {
         outputs.iter().map(|output| f64::from(output.scores[class])).collect()
     }
 
-    fn cells(&self, row: &SetRow) -> ModelRow {
+    pub fn cells(&self, row: &SetRow) -> ModelRow {
         row.cells[..self.champion.columns.len()].to_vec()
+    }
+
+    /// Returns whether a classifier's row only calibrates and measures.
+    pub fn is_reserved(&self, row: &SetRow) -> bool {
+        let share = if row.has_label() { RESERVED_LABELS_SHARE } else { RESERVED_ANSWERS_SHARE };
+        is_in_part(row_hash(&self.cells(row), RESERVED_SEED), share)
     }
 
     /// Returns the cells that the champion reads.
@@ -189,6 +206,11 @@ impl<'a> Table<'a> {
 pub fn is_young(set: &TrainingSet, row: &SetRow) -> bool {
     let query = &set.manifest.query;
     query.stage.is_some() && query.as_of.0.saturating_sub(row.at.0) < query.mature_after_ms()
+}
+
+/// Returns whether a row comes from a table of `data.files`.
+pub const fn is_from_file(row: &SetRow) -> bool {
+    row.at.0 == 0
 }
 
 pub fn has_text(model: &ModelManifest) -> bool {

@@ -5,6 +5,7 @@
 
 mod context;
 mod left_out;
+mod new_classes;
 mod observed;
 mod sample;
 mod selection;
@@ -18,8 +19,9 @@ use verdict_config::TimestampMs;
 use verdict_config::kinds::definition::{SetManifest, SetQuery};
 use verdict_config::model::ModelRow;
 
-pub use context::{MoneyField, RowContext};
+pub use context::{MoneyField, Provenance, RowContext};
 pub use left_out::LeftOut;
+pub use new_classes::{NEW_CLASS_UNITS_MIN, can_name_class};
 pub use observed::{Observed, build};
 pub use sample::Cutoffs;
 pub use selection::{Candidate, Selection};
@@ -99,7 +101,7 @@ impl SetRow {
     fn is_young(&self, query: &SetQuery) -> bool {
         // The journals then give only those young rows that have a code.
         let is_final = query.label.as_ref().is_some_and(|label| label.codes_are_final);
-        !is_final && self.age_ms(query) < query.mature_after_ms()
+        !is_final && query.classifier.is_none() && self.age_ms(query) < query.mature_after_ms()
     }
 }
 
@@ -110,7 +112,8 @@ pub struct TrainingSet {
     pub manifest: SetManifest,
     /// The rows with a label, by time and id.
     pub rows: Vec<SetRow>,
-    /// The rest of the traffic in the same order, such as declines. It needs a query with `stage`.
+    /// The rest of the traffic in the same order, such as declines. It needs a query with `stage`
+    /// or `classifier`.
     pub unlabelled: Vec<SetRow>,
 }
 
@@ -119,6 +122,12 @@ impl TrainingSet {
     #[must_use]
     pub fn has_final_codes(&self) -> bool {
         self.manifest.query.label.as_ref().is_some_and(|label| label.codes_are_final)
+    }
+
+    /// Returns whether the set is for the classifier of a flow.
+    #[must_use]
+    pub const fn is_for_classifier(&self) -> bool {
+        self.manifest.query.classifier.is_some()
     }
 
     /// Returns the rows with a label, and then the others.
@@ -151,6 +160,10 @@ impl TrainingSet {
             if self.manifest.query.stage.is_some() {
                 hasher
                     .update(bincode::serde::encode_to_vec(row.context, config).unwrap_or_default());
+            }
+            if self.is_for_classifier() {
+                let provenance = bincode::serde::encode_to_vec(row.context.provenance, config);
+                hasher.update(provenance.unwrap_or_default());
             }
         }
         hex::encode(hasher.finalize())

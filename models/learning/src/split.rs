@@ -5,6 +5,7 @@
 //! ```
 
 mod arrival;
+mod classes;
 mod titles;
 
 use verdict_config::definition::LearningMethod;
@@ -27,7 +28,7 @@ const DECLINED_MIN: usize = 200;
 const RANDOM_PURPOSE: u64 = 0x7265_706c_6179;
 
 /// The parts of a set, each in time order.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Split<'a> {
     /// The replayed rows, and then the new ones.
     pub train: Vec<Row<'a>>,
@@ -41,6 +42,8 @@ pub struct Split<'a> {
     pub favours_champion: bool,
     /// Whether the rows correct a model from titles. The split then has no calibration part.
     pub corrects_titles: bool,
+    /// Whether the training also gets the champion's confident answers.
+    pub learns_answers: bool,
     /// Sentences for the report.
     pub notes: Vec<String>,
 }
@@ -145,7 +148,8 @@ impl<'a> Split<'a> {
         self.train.extend(new);
         if old.is_empty() {
             let note = "The set has no old rows, so nothing is replayed and forgetting is not \
-                        measured: lower data.recent_rows, or raise data.window.";
+                        measured. Save the first training set as tables/NAME.csv, and write \
+                        `data: {files: [{table: NAME, label: COLUMN}]}`.";
             self.notes.push(note.to_owned());
         } else if self.replayed < wanted {
             let replayed = self.replayed;

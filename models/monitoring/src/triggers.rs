@@ -19,6 +19,8 @@ use crate::report::{
 const MONDAY_MS: i64 = 4 * DAY_MS;
 /// The most records, and the most remembered experiments. It exceeds the largest budget.
 const RECORDS_MAX: usize = 32;
+/// The default of `new_labels` for a classifier that learns. Its labels come from people.
+const CLASSIFIER_LABELS: u64 = 100;
 
 /// The inputs of one evaluation. Its time is the end of the report.
 #[derive(Debug, Clone, Copy)]
@@ -31,6 +33,14 @@ pub struct Situation<'a> {
     pub significant: &'a [String],
     /// Whether all automatic actions are frozen.
     pub is_frozen: bool,
+    /// Whether the model is the classifier of a flow, and has a learning object.
+    pub learns_classes: bool,
+}
+
+impl Situation<'_> {
+    fn has_classifier_pace(&self) -> bool {
+        self.learns_classes && self.definition.new_labels == TriggerDefinition::default().new_labels
+    }
 }
 
 /// The records of a model, and what keeps a cause from firing twice.
@@ -47,7 +57,9 @@ pub struct TriggerState {
     experiments: Vec<String>,
 }
 
-const fn is_loss(trigger: TriggerKind) -> bool {
+/// Returns whether a trigger means that the model has become worse.
+#[must_use]
+pub const fn is_loss(trigger: TriggerKind) -> bool {
     matches!(trigger, TriggerKind::Performance | TriggerKind::DriftWithLoss)
 }
 
@@ -133,7 +145,8 @@ impl TriggerState {
             ),
             (
                 DataVolume,
-                (labels >= definition.new_labels).then(|| format!("{labels} labels are new")),
+                (labels >= self.labels_wanted(situation))
+                    .then(|| format!("{labels} labels are new")),
             ),
             (Schedule, is_scheduled.then(|| format!("an interval has begun since {last}"))),
             (Age, is_old.then(|| format!("the version serves since {}", self.since))),
@@ -143,6 +156,20 @@ impl TriggerState {
         enabled
             .filter_map(|(trigger, message)| Some(TriggerReason { trigger, message: message? }))
             .collect()
+    }
+
+    /// Returns the new labels that fire `data_volume`. Within the cool-down, a classifier needs half
+    /// as many again as it had. So a job that came too early is repeated, but not without end.
+    fn labels_wanted(&self, situation: &Situation<'_>) -> u64 {
+        if !situation.has_classifier_pace() {
+            return situation.definition.new_labels;
+        }
+
+        let now = situation.report.coverage.until;
+        let last = self.retraining.records.last();
+        let is_cooling = last
+            .is_some_and(|last| now.0.saturating_sub(last.at.0) < situation.definition.cool_down.0);
+        if is_cooling { CLASSIFIER_LABELS.max(self.labels / 2) } else { CLASSIFIER_LABELS }
     }
 
     /// Routine triggers must not delay a loss. So a loss waits only for the cool-down of another
@@ -159,6 +186,8 @@ impl TriggerState {
         let budget = definition.budget_per_week.saturating_sub(u32::from(!is_urgent)).max(1);
         if situation.is_frozen {
             Some(TriggerObstacle::Freeze)
+        } else if situation.has_classifier_pace() && due.contains(&TriggerKind::DataVolume) {
+            None
         } else if within(7 * DAY_MS).count() >= budget as usize {
             Some(TriggerObstacle::Budget)
         } else {

@@ -36,8 +36,9 @@ mod trainers;
 
 pub use card::{CardCuts, ModelCard};
 pub use retraining::{
-    LabelledRows, Retrained, Retraining, Sampling, keeps_titles, resolve_method, retrain,
-    retrain_on_sample, with_traffic_profile,
+    LabelledRows, Retrained, Retraining, Sampling, can_add_label, keeps_titles, resolve_method,
+    retrain, retrain_on_sample, with_features, with_labels, with_traffic_profile,
+    with_unlearnt_profile,
 };
 pub use split::{is_in_part, row_hash};
 pub use stored_options::StoredOptions;

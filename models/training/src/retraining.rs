@@ -5,6 +5,7 @@
 //! labels, so it can take the champion's place in any flow.
 
 mod combiner;
+mod extension;
 mod finish;
 mod full;
 mod method;
@@ -19,7 +20,8 @@ use verdict_config::kinds::definition::{LearningMethod, MethodOptions};
 use verdict_config::model::{ModelManifest, ModelScores};
 use verdict_engines::{Model, NeuralError};
 
-pub use finish::with_traffic_profile;
+pub use extension::{can_add_label, with_features, with_labels};
+pub use finish::{with_traffic_profile, with_unlearnt_profile};
 pub use method::{keeps_titles, resolve_method};
 pub use rows::LabelledRows;
 pub use sampled::{Sampling, retrain_on_sample};

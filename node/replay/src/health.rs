@@ -44,6 +44,7 @@ impl Health {
             report: monitoring,
             significant: &[],
             is_frozen: false,
+            learns_classes: false,
         });
 
         let subject = format!("model/{}", monitoring.model);

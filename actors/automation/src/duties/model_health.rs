@@ -16,7 +16,7 @@ use verdict_consensus::{Log, rollouts};
 use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::result::RecommendedAction;
 use verdict_monitoring::ReportScope;
-use verdict_monitoring::triggers::{Situation, TriggerState};
+use verdict_monitoring::triggers::{Situation, TriggerState, is_loss};
 use verdict_time::CalendarInstant;
 
 use crate::handle::{Agent, Leader};
@@ -140,7 +140,9 @@ impl JudgeModels {
         let before: TriggerState =
             stored.as_deref().map(triggers::parse).transpose()?.unwrap_or_default();
         let (mut state, is_frozen) = (before.clone(), rollouts::is_frozen(&log.catalogue()));
-        let record = state.update(&Situation { definition, report, significant, is_frozen });
+        let learns_classes = triggers::learns_classes(&leader.catalogue, model);
+        let record =
+            state.update(&Situation { definition, report, significant, is_frozen, learns_classes });
         if state != before {
             let value = serde_json::to_vec(&state).unwrap_or_default();
             log.write_checkpoint(leader.term, name, stored.as_deref(), Some(value)).await?;
@@ -151,7 +153,13 @@ impl JudgeModels {
             metrics::counter!("verdict_retraining_triggers_total", "trigger" => trigger)
                 .increment(1);
         }
-        Ok(triggers::alerts(report, definition, &state.retraining, known))
+
+        // A routine job starts by itself, so nobody needs its recommendation.
+        let mut retraining = state.retraining;
+        let mut reasons = retraining.records.last().into_iter().flat_map(|last| &last.reasons);
+        let has_loss = reasons.any(|reason| is_loss(reason.trigger));
+        retraining.recommended &= has_loss || !learns_classes;
+        Ok(triggers::alerts(report, definition, &retraining, known))
     }
 
     async fn significant_runs(

@@ -30,7 +30,8 @@ pub fn task(catalogue: &Catalogue, job: &LearningJob, query: &SetQuery) -> Task 
 #[must_use]
 pub fn refusal(job: &LearningJob, set: &TrainingSet) -> Option<String> {
     let after = job.labels_after?;
-    let needed = choose_limits(&job.definition.gates, set.has_final_codes()).labels_min;
+    let needs_few = set.has_final_codes() || set.is_for_classifier();
+    let needed = choose_limits(&job.definition.gates, needs_few).labels_min;
 
     // A young silent row has the time of the set, though nothing has arrived.
     let as_of = set.manifest.query.as_of;

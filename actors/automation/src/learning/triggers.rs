@@ -9,7 +9,7 @@ use verdict_config::definition::{
     AliasDefinition, LearningDefinition, LearningJob, TriggerDefinition,
 };
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs};
-use verdict_consensus::learning::{Cause, automatic_start};
+use verdict_consensus::learning::{Cause, automatic_start, champion, read_definitions};
 use verdict_consensus::{Catalogue, Checkpoints};
 use verdict_monitoring::report::{ModelMonitoring, Retraining};
 use verdict_monitoring::triggers::TriggerState;
@@ -59,6 +59,21 @@ pub fn definitions(catalogue: &Catalogue) -> (BTreeMap<String, TriggerDefinition
         }
     }
     (definitions, unused)
+}
+
+/// Returns whether a model is the classifier of a flow, and a learning object retrains it.
+#[must_use]
+pub fn learns_classes(catalogue: &Catalogue, model: &str) -> bool {
+    read_definitions(catalogue).any(|definition| {
+        champion(catalogue, &definition.learning).is_some_and(|(name, object)| {
+            name == model
+                && verdict_actors::learning::retrains_classifier(
+                    catalogue,
+                    &definition,
+                    &object.manifest,
+                )
+        })
+    })
 }
 
 /// Returns the job that starts now, or the held one that checks its data again. `retraining` is the

@@ -5,8 +5,8 @@
 
 use sha2::{Digest, Sha256};
 use verdict_config::definition::{
-    DataFile, FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition, ModelChoice,
-    RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
+    AnswerLimits, DataFile, FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition,
+    ModelChoice, RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
@@ -49,6 +49,7 @@ pub fn plan_query(
         tables: Default::default(),
         computed: None,
         stage: stage.map(|(key, _)| key.clone()),
+        classifier: answer_limits(&flow, &definition.learning, champion),
     };
     let mut joined = Vec::new();
     let is_computed = |name: &str| is_computed(&flow, name);
@@ -97,6 +98,32 @@ pub fn plan_query(
     query.computed = computes.then(|| hash_computed(&flow));
 
     Ok(query)
+}
+
+/// Returns whether a learning object retrains the classifier of its flow, and not a risk score.
+#[must_use]
+pub fn retrains_classifier(
+    catalogue: &Catalogue,
+    definition: &LearningDefinition,
+    champion: &ModelManifest,
+) -> bool {
+    let flow =
+        find(catalogue, ObjectKind::Flow, &definition.flow).and_then(parse::<FlowDefinition>);
+    flow.is_ok_and(|flow| answer_limits(&flow, &definition.learning, champion).is_some())
+}
+
+fn answer_limits(
+    flow: &FlowDefinition,
+    model: &str,
+    champion: &ModelManifest,
+) -> Option<AnswerLimits> {
+    let classify = flow.classify.as_ref().filter(|classify| classify.model.is_some())?;
+    let classifies = !champion.labels.is_empty() && risk_stage(flow, model, champion).is_none();
+    classifies.then_some(AnswerLimits {
+        min_confidence: classify.min_confidence,
+        delta: classify.delta,
+        out_of_distribution: flow.abstain.out_of_distribution,
+    })
 }
 
 /// Returns the hash of everything that determines the windows and features of a flow.

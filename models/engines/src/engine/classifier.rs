@@ -156,6 +156,11 @@ impl Classifier {
         Self { space, online_state: ModelFiles::new(), weights, trained_numbers, distance }
     }
 
+    /// Returns the scale of its distances from the training data.
+    pub const fn distance(&self) -> Distance {
+        self.distance
+    }
+
     /// Returns the weights as trained.
     pub fn trained_weights(&self) -> NetworkWeights {
         let mut weights = self.weights.clone();

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{Currencies, FlowDefinition, Outcome, currency_code};
 use verdict_labels::fate::Reports;
+use verdict_labels::origin::{LabelOrigin, Stratum};
 
 /// What a flow did with a row. The rows of a query without `stage` have the default.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,25 @@ pub struct RowContext {
     pub traffic: f64,
     /// The share of positive labels that arrive by the row's age: 1 if mature, and 0 if unknown.
     pub arrived: f64,
+    /// Why a classifier's row has its label. Released files and hashes have contexts without it, so
+    /// an encoder writes it separately.
+    #[serde(skip)]
+    pub provenance: Provenance,
+}
+
+/// The way in which a classifier's decision got its label.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Provenance {
+    /// Whether the decision went to review.
+    pub stratum: Stratum,
+    /// The origin of the label. Rows of tables and rows without a label have none.
+    pub origin: Option<LabelOrigin>,
+}
+
+impl Default for Provenance {
+    fn default() -> Self {
+        Self { stratum: Stratum::Confident, origin: None }
+    }
 }
 
 impl Default for RowContext {
@@ -49,6 +69,7 @@ impl Default for RowContext {
             reports: Reports::default(),
             traffic: 1.0,
             arrived: 1.0,
+            provenance: Provenance::default(),
         }
     }
 }

@@ -45,7 +45,8 @@ impl Cutoffs {
     /// Returns whether a row can be in the sample. It needs no cells.
     #[must_use]
     pub fn admits(self, query: &SetQuery, row: &SetRow) -> bool {
-        draw(row.decision) * cost(query, row) < self.limit(query, row)
+        let is_class_label = query.classifier.is_some() && row.has_label();
+        is_class_label || draw(row.decision) * cost(query, row) < self.limit(query, row)
     }
 
     /// Returns the number of decisions that a row of the final sample stands for.

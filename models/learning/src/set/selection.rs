@@ -1,7 +1,7 @@
 //! The merge of all candidates into a set, in the memory of one set.
 //!
 //! A set for a risk score is a sample of its whole period. Other sets have the newest mature rows, and
-//! one for each unit where the flow says so.
+//! one for each unit where the flow says so. A classifier's set also has a sample of the rest.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,7 +9,10 @@ use verdict_config::definition::{DataPlan, SetManifest, SetQuery};
 use verdict_labels::enforcement::unenforced_note;
 
 use super::sample::{Cutoffs, Sample};
-use super::{LeftOut, RowKey, SetRow, TrainingSet, weights};
+use super::{LeftOut, RowContext, RowKey, SetRow, TrainingSet, new_classes, weights};
+
+/// The decisions without a label in a classifier's set. An encoder reads each several times in a job.
+const CLASSIFIER_SAMPLE_ROWS: usize = 10_000;
 
 /// A row with whatever its caller still needs to complete it. Its label is that of a mature decision,
 /// or empty.
@@ -57,6 +60,10 @@ impl<C: Candidate> Selection<C> {
     #[must_use]
     pub fn new(query: SetQuery) -> Self {
         let usual_rows_max = DataPlan::default().rows_max;
+        let sample_rows = match query.classifier {
+            Some(_) => CLASSIFIER_SAMPLE_ROWS,
+            None => query.data.rows_max.max(usual_rows_max) as usize,
+        };
         Self {
             rows: BTreeMap::new(),
             bytes: 0,
@@ -65,7 +72,7 @@ impl<C: Candidate> Selection<C> {
                 || query.data.rows_max < usual_rows_max,
             newest: BTreeSet::new(),
             by_unit: HashMap::new(),
-            sample: Sample::new(query.data.rows_max.max(usual_rows_max) as usize),
+            sample: Sample::new(sample_rows),
             left_out: BTreeMap::new(),
             query,
         }
@@ -79,7 +86,12 @@ impl<C: Candidate> Selection<C> {
         }
 
         let is_full = self.newest.len() as u64 >= self.query.data.rows_max;
-        Cutoffs::by_time(self.newest.first().filter(|_| is_full).map(|(at, _)| *at))
+        let mut cutoffs = match self.query.classifier {
+            Some(_) => self.sample.cutoffs,
+            None => Cutoffs::by_time(None),
+        };
+        cutoffs.full_from = self.newest.first().filter(|_| is_full).map(|(at, _)| *at);
+        cutoffs
     }
 
     /// Counts decisions that are no candidates.
@@ -178,6 +190,12 @@ fn describe(
         let may_grow = rows.len() as u64 <= query.data.rows_max && !query.training.one_row_per_unit;
         weights::apply(&query, &mut rows, may_grow);
     }
+    if let Some(label) = query.label.as_ref().filter(|_| query.classifier.is_some()) {
+        let rare = new_classes::remove_rare(&mut rows, &label.classes);
+        if rare > 0 {
+            *left_out.entry(LeftOut::WithoutClass).or_default() += rare;
+        }
+    }
     let mut warnings = Vec::from_iter(take_unenforced_declines(&rows, &mut left_out));
     warnings.extend(weights::describe_unused(&rows));
 
@@ -188,8 +206,11 @@ fn describe(
         *left_out.entry(LeftOut::of_unlabelled(&query, row)).or_default() += 1;
     }
     if query.stage.is_none() {
-        unlabelled.clear();
-        rows.iter_mut().for_each(|row| row.context = Default::default());
+        unlabelled.retain(|_| query.classifier.is_some());
+        for row in rows.iter_mut().chain(&mut unlabelled) {
+            row.context =
+                RowContext { provenance: row.context.provenance, ..RowContext::default() };
+        }
     }
 
     let mut labels = BTreeMap::new();

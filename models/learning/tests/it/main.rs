@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a helper of a test may panic")]
 
 mod checks;
+mod classifiers;
 mod decisions;
 mod gates;
 mod payments;

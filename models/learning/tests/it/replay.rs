@@ -15,7 +15,7 @@ fn old_rows_are_their_share_of_the_training_part() {
     let learned = run(&recent_task(json!({})), &TREES, &payments(&[(2_100, USUAL)])).unwrap();
     assert!(has_note(&learned, "asks for 600 old rows; 75 exist"));
     let learned = run(&recent_task(json!({})), &TREES, &payments(&[(2_000, USUAL)])).unwrap();
-    assert!(has_note(&learned, "no old rows"));
+    assert!(has_note(&learned, "no old rows") && has_note(&learned, "files"));
 }
 
 #[test]

@@ -16,6 +16,7 @@ struct Model {
     significant: Vec<String>,
     drifted: Vec<String>,
     is_frozen: bool,
+    learns_classes: bool,
 }
 
 impl Model {
@@ -35,13 +36,20 @@ impl Model {
         let mut window = MonitoredWindow::default();
         [window.measures.realised, window.measures.estimated] = accuracies
             .map(|it| Some(report::Performance { n, accuracy: it?, ..Default::default() }));
-        let Self { definition, report, state, significant, drifted, is_frozen } = self;
+        let Self { definition, report, state, significant, drifted, is_frozen, learns_classes } =
+            self;
         let records = (0..hours).filter_map(|_| {
             report.coverage.until.0 += DAY_MS / 24;
             report.windows.push(window.clone());
             report.windows.drain(..report.windows.len().saturating_sub(48));
             report.health = ModelHealth { drifted: drifted.clone(), ..ModelHealth::new(report, 2) };
-            state.update(&Situation { definition, report, significant, is_frozen: *is_frozen })
+            state.update(&Situation {
+                definition,
+                report,
+                significant,
+                is_frozen: *is_frozen,
+                learns_classes: *learns_classes,
+            })
         });
         records.flat_map(|record| record.reasons).map(|reason| reason.trigger).collect()
     }
@@ -89,6 +97,23 @@ fn routine_triggers_fire_once_for_each_cause() {
     assert!(model.state.retraining.records[3].at.to_string().starts_with("1970-04-20T00:00"));
     model.definition.off.push(Schedule);
     assert_eq!(model.labelled(24 * 14, 0.9), []);
+}
+
+#[test]
+fn a_classifier_that_learns_fires_after_a_hundred_labels_and_again_as_they_grow() {
+    let mut model = Model { learns_classes: true, ..Model::new(0.9, 10_000) };
+    for (labels, hours, fires) in [
+        (99, 1, false),
+        (480, 1, true),
+        (700, 1, false),
+        (1_129, 1, true),
+        (1_229, 1, false),
+        (1_229, 24, true),
+        (1_329, 24, true),
+    ] {
+        model.report.labels_total = labels;
+        assert_eq!(model.labelled(hours, 0.9) == [DataVolume], fires, "{labels}");
+    }
 }
 
 #[test]

@@ -203,6 +203,26 @@ pub fn with_traffic_profile(
     model.with_reference_profile(profile.to_json())
 }
 
+/// Replaces the reference profile of a model that has learnt most of the traffic. Its outputs for
+/// such rows are too confident, so the outputs come from the `unlearnt` rows alone.
+#[must_use]
+pub fn with_unlearnt_profile(
+    model: Model,
+    traffic: &LabelledRows,
+    unlearnt: &LabelledRows,
+    outputs: &[ModelScores],
+) -> Model {
+    let mut recent = empty_dataset(model.manifest());
+    traffic.append_to(&mut recent, &draw(&traffic.weights, PROFILED_ROWS_MAX));
+
+    let positions = draw(&unlearnt.weights, PROFILED_ROWS_MAX);
+    let mut scored = empty_dataset(model.manifest());
+    unlearnt.append_to(&mut scored, &positions);
+
+    let profile = build_profile(&model, &recent, &scored, &select(outputs, &positions));
+    model.with_reference_profile(profile.to_json())
+}
+
 fn build_profile(
     model: &Model,
     recent: &Dataset,

@@ -5,7 +5,7 @@
 //! Blum, Kalai and Langford 1999).
 
 mod ftrl;
-mod growth;
+pub(super) mod growth;
 
 use verdict_config::model::{ModelManifest, ModelRow, ModelScores};
 use verdict_engines::engine::{Classifier, Distance, LINEAR, ONLINE_STATE, energy};

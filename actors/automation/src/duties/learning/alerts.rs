@@ -3,7 +3,7 @@
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::LeaderDuty;
-use verdict_config::definition::{JobPhase, LearningJob};
+use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningJob, TriggerKind};
 use verdict_consensus::learning::ValidationEnd;
 use verdict_supervision::clock;
 
@@ -39,6 +39,18 @@ fn of_overdue_validation(ValidationEnd { model, until }: &ValidationEnd) -> Aler
     Alert::new("validation_overdue", format!("model/{model}"), AlertSeverity::Warning, summary)
 }
 
+/// Returns whether a job only tried a classifier's newest labels, without a loss or a new class.
+fn is_routine(job: &LearningJob) -> bool {
+    let Some(manifest) = job.result.as_ref().map(|result| &result.manifest) else { return false };
+    let known = manifest.query.label.as_ref().map_or(&[][..], |label| &label.classes);
+    let routines = [TriggerKind::DataVolume, TriggerKind::Schedule, TriggerKind::Age];
+
+    manifest.query.classifier.is_some()
+        && job.started_by == LEARNING_AUTHOR
+        && routines.iter().any(|trigger| job.cause.starts_with(trigger.as_str()))
+        && manifest.labels.keys().all(|class| known.contains(class))
+}
+
 fn of_job(job: &LearningJob) -> Option<Alert> {
     use AlertSeverity::{Info, Warning};
     let id = job.id();
@@ -52,6 +64,7 @@ fn of_job(job: &LearningJob) -> Option<Alert> {
         JobPhase::AwaitingApproval => {
             ("learning_approval", Info, "the challenger waits for an approver")
         }
+        JobPhase::Rejected if is_routine(job) => return None,
         JobPhase::Rejected => {
             ("learning_rejected", Info, "the challenger has not passed its gates")
         }

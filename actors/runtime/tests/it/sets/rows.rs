@@ -239,3 +239,31 @@ async fn a_classifier_does_not_learn_the_sample_for_its_target_accuracy() {
     let set = build(handle, json!({})).await;
     assert_eq!((column(&set, 0), left_out(&set)), (json!([10]), json!({"accuracy_sample": 1})));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_classifier_gets_frequent_new_classes_and_its_unlabelled_decisions() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let kinds = json!({"label": "fraud", "mature_after": "30d", "silence": "unknown",
+        "outcomes": [{"outcome": "review", "means": "positive"}]});
+    let classify = json!({"scheme": "kinds", "model": "risk"});
+    let classifying = flow(json!({"models": {}, "classify": classify}));
+    publish(handle, [put(ObjectKind::Label, "fraud", &kinds), classifying]).await;
+
+    let classes = std::iter::repeat_n("clinic", 20).chain(["clinik", "bad"]);
+    for (card, class) in classes.enumerate() {
+        let decision = pay(handle, json!({"card": format!("c{card}"), "amount": 10})).await;
+        report(handle, review(&decision, class)).await;
+    }
+    pay(handle, json!({"card": "silent", "amount": 20})).await;
+
+    let set = build(handle, json!({})).await;
+    assert_eq!(json!(set.manifest.labels), json!({"bad": 1, "clinic": 20}));
+    assert_eq!((set.unlabelled.len(), &left_out(&set)["without_class"]), (1, &json!(1)));
+    assert!(set.rows.iter().all(|row| row.context.provenance.origin.is_some()));
+
+    let sets = TrainingSets::new(handle);
+    let folder = node.folder.path().join("job");
+    sets.store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
+    assert_eq!(sets.load_set(&folder).await.unwrap(), Some(set));
+}

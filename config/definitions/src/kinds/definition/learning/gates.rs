@@ -15,9 +15,10 @@ const SLICES_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LearningGates {
-    /// The fewest labelled recent rows; at least 100.
+    /// The fewest labelled recent rows; at least 100. For a classifier the default counts as 80.
     pub labels_min: u64,
-    /// The fewest rows of each label: recent ones for two labels, else in the whole set.
+    /// The fewest rows of each label: recent ones for two labels, else in the whole set. For a
+    /// classifier the default counts as 0.
     pub class_labels_min: u64,
     /// The largest share of recent rows that repeat the unit and the inputs of another one.
     pub duplicates_max: f64,
@@ -40,7 +41,8 @@ pub struct LearningGates {
     pub slices: Vec<String>,
     /// The rise of the Brier score that a group tolerates.
     pub slice_loss_max: f64,
-    /// The largest rise of the Brier score on old rows.
+    /// The largest rise of the Brier score on old rows. For a classifier it is the largest loss of
+    /// accuracy on the champion's confident answers, and the default counts as 0.02.
     pub forgetting_max: f64,
     /// The margin by which the challenger's average precision must be above the champion's, -1 to 1.
     /// Without it a significant loss fails, if under 5 percent of the test rows are positive.

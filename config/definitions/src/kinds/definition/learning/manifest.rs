@@ -40,6 +40,22 @@ pub struct SetQuery {
     /// the set covers the whole traffic, also young and declined rows. It needs cluster version 13.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<String>,
+    /// The limits of the flow's `classify`, if the model classifies there and is no risk score. With
+    /// them the set also has new classes, and a sample of the decisions without a label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub classifier: Option<AnswerLimits>,
+}
+
+/// The limits within which a flow accepts its model's class without a review.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AnswerLimits {
+    /// The flow's `classify.min_confidence`.
+    pub min_confidence: f64,
+    /// The flow's `classify.delta`.
+    pub delta: f64,
+    /// The flow's `abstain.out_of_distribution`.
+    pub out_of_distribution: bool,
 }
 
 impl SetQuery {
