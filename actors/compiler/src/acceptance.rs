@@ -11,6 +11,7 @@ pub const HARMS: &[&str] = &[
     "absent_input",
     "always",
     "arm_changed",
+    "class_missing",
     "dead",
     "definition_changed",
     "exported_default",

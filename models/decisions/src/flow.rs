@@ -5,6 +5,7 @@
 
 mod arms;
 mod called_models;
+mod classes;
 pub(crate) mod columns;
 mod compatibility;
 mod compile;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use verdict_config::Schema;
 
 use crate::evaluation::EffectSource;
+use crate::expression::{Atom, AtomKind, Constant, Constants, Relation, Term};
 use crate::index::PhaseIndex;
 use crate::resources::Resources;
 use crate::rule_body::RuleBody;
@@ -39,6 +40,29 @@ impl CompiledRuleSet {
     /// Returns the list and the field of each call of `listed`.
     pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
         self.resources.listed_fields()
+    }
+
+    /// Returns whether a rule may treat one text of a fact differently from other texts. A list, a
+    /// table or a function may do that for any text.
+    #[must_use]
+    pub fn depends_on_text(&self, fact: &str, text: &str) -> bool {
+        let reads_fact = |reads: &[Slot]| reads.iter().any(|slot| self.slot_name(*slot) == fact);
+        let names_text = |atom: &Atom| match &atom.kind {
+            AtomKind::Has(_) => false,
+            AtomKind::Compare(
+                Relation::Equal | Relation::NotEqual,
+                Term::Fact(..),
+                Term::Constant(Constant::Text(literal)),
+            ) => **literal == *text,
+            AtomKind::Among(Term::Fact(..), Constants::Texts(literals)) => {
+                literals.iter().any(|literal| **literal == *text)
+            }
+            _ => true,
+        };
+
+        let mut rules = self.rules.iter().zip(&self.bodies);
+        self.resources.atoms.iter().any(|atom| reads_fact(&atom.reads) && names_text(atom))
+            || rules.any(|(rule, body)| body.table.is_some() && reads_fact(&rule.reads))
     }
 
     /// Returns the name of the set.

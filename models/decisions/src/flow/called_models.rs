@@ -115,7 +115,7 @@ impl CompiledFlow {
     }
 
     /// Returns the selections that a choice can result in.
-    fn selections(&self, choice: &Choice, flags: &FlagSet) -> Vec<Selection> {
+    pub(super) fn selections(&self, choice: &Choice, flags: &FlagSet) -> Vec<Selection> {
         match choice {
             Choice::Fixed(selection) => vec![selection.clone()],
             Choice::Flag(position) => self

@@ -198,3 +198,27 @@ fn rules_before_models_see_no_score() {
     );
     assert_eq!(failed["degraded"], json!(["model_timed_out:risk@7", "without_model:scores.risk"]));
 }
+
+#[test]
+fn a_new_classifier_must_have_the_classes_that_rules_read() {
+    let missing = |when: &str, labels: &[&str]| {
+        let [old, new] = [&["farm", "shop", "casino"][..], labels].map(|labels| {
+            let flow = json!({"flow": "test", "fields": fields(), "rules": ["risk"],
+                "classify": {"scheme": "sector", "model": "sector"}});
+            World::new(flow)
+                .rules("risk", json!([{"id": "bad", "when": when, "then": {"outcome": "decline"}}]))
+                .model("sector", labels, &[])
+        });
+        new.compile().find_missing_classes(&new.flags, &old.compile(), &old.flags).join("\n")
+    };
+
+    for when in
+        [r#"classification.label == "casino""#, r#"classification.label in ["casino", "x"]"#]
+    {
+        let message = missing(when, &["LABEL_0", "LABEL_1", "LABEL_2"]);
+        assert!(message.contains(r#"read: "casino". It has "LABEL_0""#), "{message}");
+        assert_eq!(missing(when, &["casino", "farm", "bank"]), "");
+    }
+    assert_eq!(missing("classification.confidence < 0.5", &["a", "b"]), "");
+    assert!(missing("classification.label == text", &["farm", "casino"]).contains("\"shop\""));
+}

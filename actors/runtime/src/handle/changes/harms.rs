@@ -226,7 +226,7 @@ fn with_challengers(present: &CatalogueObjects, changes: &[Change]) -> Catalogue
     next
 }
 
-/// Returns the harms that depend on this node and its cluster, so that no compilation finds them.
+/// Returns the harms that no compilation finds: they depend on the cluster, or on the state before.
 fn find_in_state(
     core: &RuntimeCore,
     state: &ServingState,
@@ -260,6 +260,13 @@ fn find_in_state(
                            would decide nothing: keep `score.levels` as probabilities, or set \
                            `points_per_logit`";
             add("no_effect", "models".to_owned(), message.to_owned());
+        }
+
+        if let Some(old) = before.flows.get(name) {
+            for message in served.flow.find_missing_classes(&state.flags, &old.flow, &before.flags)
+            {
+                add("class_missing", "classify.model".to_owned(), message);
+            }
         }
 
         for model in young_models(core, served, state, before) {
