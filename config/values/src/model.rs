@@ -19,7 +19,7 @@ pub enum ModelTask {
     Regression,
 }
 
-/// Device that computes models, written `auto`, `cpu` or `gpu:N`.
+/// Device that computes models, written `auto`, `cpu`, `ndarray` or `gpu:N`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum DeviceChoice {
@@ -30,6 +30,8 @@ pub enum DeviceChoice {
     Cpu,
     /// The GPU with this number, from 0.
     Gpu(u16),
+    /// The CPU through burn-ndarray.
+    Ndarray,
 }
 
 impl std::str::FromStr for DeviceChoice {
@@ -40,8 +42,9 @@ impl std::str::FromStr for DeviceChoice {
         match (text, gpu) {
             ("auto", _) => Ok(Self::Auto),
             ("cpu", _) => Ok(Self::Cpu),
+            ("ndarray", _) => Ok(Self::Ndarray),
             (_, Some(number)) => Ok(Self::Gpu(number)),
-            (_, None) => Err(format!("{text:?} is no device: write auto, cpu or gpu:0")),
+            (_, None) => Err(format!("{text:?} is no device: write auto, cpu, ndarray or gpu:0")),
         }
     }
 }
@@ -51,6 +54,7 @@ impl std::fmt::Display for DeviceChoice {
         match self {
             Self::Auto => formatter.write_str("auto"),
             Self::Cpu => formatter.write_str("cpu"),
+            Self::Ndarray => formatter.write_str("ndarray"),
             Self::Gpu(number) => write!(formatter, "gpu:{number}"),
         }
     }

@@ -1,7 +1,7 @@
 //! The burn backends, and the one that this process has selected.
 //!
 //! A process opens a GPU once, so the selection is made once, before any model is loaded. Without a
-//! GPU, training runs on burn's flex backend and encoders run on the packed engine.
+//! selected backend, training runs on burn's flex backend and encoders run on the packed engine.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +14,7 @@ use verdict_config::model::DeviceChoice;
 /// Number of padded tokens in the call that a single short text pays for.
 pub(crate) const SMALL_CALL_TOKENS: usize = 512;
 
-static SELECTED_GPU: OnceLock<Backend> = OnceLock::new();
+static SELECTED: OnceLock<Backend> = OnceLock::new();
 
 /// Options of a backend.
 #[derive(Debug, Clone, Copy)]
@@ -37,12 +37,16 @@ pub struct Backend {
     name: &'static str,
     device: Device,
     pub(crate) options: BackendOptions,
+    /// Whether calls are padded to a few shapes that are warmed up. A GPU needs that, and flex
+    /// stands in for a GPU in tests.
+    pub(crate) has_fixed_shapes: bool,
     is_lost: Arc<AtomicBool>,
 }
 
 impl Backend {
     fn new(name: &'static str, device: Device) -> Self {
-        Self { name, device, options: BackendOptions::default(), is_lost: Arc::default() }
+        let options = BackendOptions::default();
+        Self { name, device, options, has_fixed_shapes: true, is_lost: Arc::default() }
     }
 
     /// Returns burn's CPU backend, which is the reference of all engines.
@@ -56,21 +60,25 @@ impl Backend {
     #[must_use]
     #[expect(deprecated, reason = "the feature exists to keep this backend available")]
     pub fn ndarray() -> Self {
-        Self::new("ndarray", Device::ndarray())
+        Self { has_fixed_shapes: false, ..Self::new("ndarray", Device::ndarray()) }
     }
 
     /// Selects the device of this process. `auto` takes real GPUs only, and `gpu:N` counts software
-    /// drivers after them. Once a GPU is selected, further calls change nothing.
+    /// drivers after them. Once a backend is selected, further calls change nothing.
     ///
     /// # Errors
-    /// A sentence with advice, if `gpu:N` names a GPU that the program or the machine does not have.
+    /// A sentence with advice, if the program or the machine does not have the device.
     pub fn select(choice: DeviceChoice, options: BackendOptions) -> Result<(), String> {
-        if SELECTED_GPU.get().is_some() {
+        if SELECTED.get().is_some() {
             return Ok(());
         }
 
-        if let Some(device) = open_gpu(choice)? {
-            SELECTED_GPU.get_or_init(|| Self { options, ..Self::new("wgpu", device) });
+        let backend = match choice {
+            DeviceChoice::Ndarray => Some(open_ndarray()?),
+            _ => open_gpu(choice)?.map(|device| Self::new("wgpu", device)),
+        };
+        if let Some(backend) = backend {
+            SELECTED.get_or_init(|| Self { options, ..backend });
         } else if cfg!(feature = "gpu") && matches!(choice, DeviceChoice::Auto) {
             (options.report_fallback)(
                 "no GPU was found: install its driver and the Vulkan loader, or choose `cpu`",
@@ -79,10 +87,10 @@ impl Backend {
         Ok(())
     }
 
-    /// Returns the selected GPU, if there is one.
+    /// Returns the selected backend: a GPU or ndarray.
     #[must_use]
-    pub fn gpu() -> Option<Self> {
-        SELECTED_GPU.get().cloned()
+    pub fn selected() -> Option<Self> {
+        SELECTED.get().cloned()
     }
 
     /// Returns the name that outputs of this backend carry.
@@ -125,13 +133,24 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
 
 /// Returns the device for training, with gradients.
 pub fn training_device() -> Device {
-    Backend::gpu().unwrap_or_else(Backend::flex).device.autodiff()
+    Backend::selected().unwrap_or_else(Backend::flex).device.autodiff()
+}
+
+#[cfg(feature = "ndarray")]
+fn open_ndarray() -> Result<Backend, String> {
+    Ok(Backend::ndarray())
+}
+
+#[cfg(not(feature = "ndarray"))]
+fn open_ndarray() -> Result<Backend, String> {
+    let advice = "build it with `--features ndarray`, or choose `cpu`";
+    Err(format!("this program was built without burn-ndarray: {advice}"))
 }
 
 #[cfg(not(feature = "gpu"))]
 fn open_gpu(choice: DeviceChoice) -> Result<Option<Device>, String> {
     match choice {
-        DeviceChoice::Auto | DeviceChoice::Cpu => Ok(None),
+        DeviceChoice::Auto | DeviceChoice::Cpu | DeviceChoice::Ndarray => Ok(None),
         DeviceChoice::Gpu(_) => Err(format!(
             "this program was built without GPU support, so it cannot use `{choice}`: build it with \
              `--features gpu`, or choose `cpu`"
@@ -149,7 +168,7 @@ fn open_gpu(choice: DeviceChoice) -> Result<Option<Device>, String> {
     let mut real =
         kinds.into_iter().flat_map(|kind| (0..GPUS_OF_A_KIND_MAX).map(kind).map_while(open));
     match choice {
-        DeviceChoice::Cpu => Ok(None),
+        DeviceChoice::Cpu | DeviceChoice::Ndarray => Ok(None),
         DeviceChoice::Auto => Ok(real.next()),
         DeviceChoice::Gpu(number) => {
             let software = [DeviceKind::Cpu].into_iter().filter_map(open);

@@ -1,7 +1,7 @@
-//! Pretrained text encoders: BERT, DistilBERT, RoBERTa and MPNet.
+//! Pretrained text encoders: BERT, DistilBERT, RoBERTa, MPNet and ModernBERT.
 //!
 //! ```text
-//! text ── tokens ──> windows ── packed engine, or burn graph on a GPU ──> states ── pooling ──> vector
+//! text ── tokens ──> windows ── packed engine, or burn graph on a device ──> states ── pooling ──> vector
 //! ```
 //!
 //! The packed weights exist beside those on a GPU, so a lost GPU fails no request.
@@ -9,6 +9,7 @@
 pub mod config;
 mod device;
 pub mod graph;
+pub mod modern_bert;
 pub mod origin;
 pub mod packed;
 pub mod pooling;
@@ -58,8 +59,8 @@ pub struct TextEncoder {
 }
 
 impl TextEncoder {
-    /// Reads a Hugging Face folder or the folder of an imported encoder. It runs on the GPU of the
-    /// process if there is one.
+    /// Reads a Hugging Face folder or the folder of an imported encoder. It runs on the burn backend
+    /// that the process has selected, if there is one.
     ///
     /// # Errors
     /// [`NeuralError::Folder`] if a file is missing or corrupted, or the files do not fit together.
@@ -74,8 +75,8 @@ impl TextEncoder {
             origin.settle(&options)?;
             Self::assemble(&sources, weights, settings)?
         };
-        Ok(match Backend::gpu() {
-            Some(gpu) => encoder.on(gpu),
+        Ok(match Backend::selected() {
+            Some(backend) => encoder.on(backend),
             None => encoder,
         })
     }
@@ -230,10 +231,15 @@ impl TextEncoder {
         });
         if computed.is_none() {
             pooled.fill(Vec::new());
-            self.run_packed(&windows, last, &mut |number, states| {
-                pooled[number].extend(pool(states))
-            })?;
         }
+
+        // The packed engine computes the windows that no device has computed.
+        let left: Vec<usize> = (0..windows.len()).filter(|at| pooled[*at].is_empty()).collect();
+        let windows: Vec<&[TokenRows]> = left.iter().map(|at| windows[*at]).collect();
+        self.run_packed(&windows, last, &mut |number, states| {
+            pooled[left[number]].extend(pool(states))
+        })?;
+
         if pooled.iter().flatten().all(|value| value.is_finite()) {
             Ok(pooled)
         } else {

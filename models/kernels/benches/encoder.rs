@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use verdict_kernels::{
-    Activation, InputProfile, InstructionSet, Layer, Linear, Norm, QuantizedWeights, Stack,
+    Activation, Design, InputProfile, InstructionSet, Layer, Linear, Norm, QuantizedWeights, Stack,
     StackOptions,
 };
 
@@ -37,6 +37,7 @@ fn build_stack(width: usize, layers: usize, is_quantized: bool) -> Stack {
     };
     let layers = (0..layers).map(layer).collect();
     let options = StackOptions {
+        design: Design::Bert,
         first_norm: norm,
         heads: 12,
         activation: Activation::Gelu,

@@ -8,6 +8,28 @@ use crate::vector::Softmax;
 /// Number of queries whose scores exist at once. Memory thus grows with the length, not its square.
 const QUERIES_AT_ONCE: usize = 24;
 
+/// Number of queries of a local attention that share one range of packed keys.
+const LOCAL_QUERIES: usize = 2 * QUERIES_AT_ONCE;
+
+/// The keys that the queries of a local attention see.
+#[derive(Clone, Copy)]
+struct Band {
+    /// Position of the first query among the keys.
+    offset: usize,
+    /// Largest distance between a query and a key.
+    reach: usize,
+}
+
+impl Band {
+    /// Sets the scores of the keys beyond a query's reach to minus infinity.
+    fn hide_far_keys(self, scores: &mut [f32], query: usize) {
+        let position = self.offset + query;
+        let end = scores.len().min(position + self.reach + 1);
+        scores[..position.saturating_sub(self.reach)].fill(f32::NEG_INFINITY);
+        scores[end..].fill(f32::NEG_INFINITY);
+    }
+}
+
 /// Attention with its working memory.
 pub struct Attention<'a> {
     set: InstructionSet,
@@ -32,8 +54,38 @@ impl<'a> Attention<'a> {
         Self { set, width, head_width: width / heads, distance_bias, keys, values, mask, scores }
     }
 
-    /// Replaces each query by its context. All arguments are `[tokens, width]`.
-    pub fn attend(&mut self, queries: &mut [f32], keys: &[f32], values: &[f32]) {
+    /// Replaces each query by its context. The slices are `[tokens, width]`. With a `reach`, a query
+    /// sees only the keys up to that distance, and the time grows with the length, not its square.
+    pub fn attend(
+        &mut self,
+        queries: &mut [f32],
+        keys: &[f32],
+        values: &[f32],
+        reach: Option<usize>,
+    ) {
+        let width = self.width;
+        let tokens = keys.len() / width;
+        let Some(reach) = reach.filter(|reach| *reach < tokens) else {
+            return self.attend_within(queries, keys, values, None);
+        };
+
+        for (part, queries) in queries.chunks_mut(LOCAL_QUERIES * width).enumerate() {
+            let first_query = part * LOCAL_QUERIES;
+            let first_key = first_query.saturating_sub(reach);
+            let end = tokens.min(first_query + LOCAL_QUERIES + reach);
+            let near = first_key * width..end * width;
+            let band = Band { offset: first_query - first_key, reach };
+            self.attend_within(queries, &keys[near.clone()], &values[near], Some(band));
+        }
+    }
+
+    fn attend_within(
+        &mut self,
+        queries: &mut [f32],
+        keys: &[f32],
+        values: &[f32],
+        band: Option<Band>,
+    ) {
         let Self { set, width, head_width, .. } = *self;
         let tokens = keys.len() / width;
         let padded = tokens.next_multiple_of(LANES);
@@ -60,6 +112,11 @@ impl<'a> Attention<'a> {
                 if let Some(bias) = self.distance_bias.get(first / head_width) {
                     for (query, row) in (group * QUERIES_AT_ONCE..).zip(scores.chunks_mut(padded)) {
                         add_bias(&mut row[..tokens], query, bias, scale);
+                    }
+                }
+                if let Some(band) = band {
+                    for (query, row) in (group * QUERIES_AT_ONCE..).zip(scores.chunks_mut(padded)) {
+                        band.hide_far_keys(row, query);
                     }
                 }
                 set.run(Softmax { rows: scores, width: padded, scale });

@@ -9,7 +9,7 @@ use crate::error::KernelError;
 use crate::linear::Linear;
 use crate::quantize::{InputProfile, QuantizedWeights};
 use crate::simd::InstructionSet;
-use crate::stack::{Layer, Stack, StackOptions};
+use crate::stack::{Design, Layer, Stack, StackOptions};
 use crate::vector::{Activation, Norm};
 
 impl InstructionSet {
@@ -43,6 +43,7 @@ fn run_trial(set: InstructionSet) -> Result<Vec<f32>, KernelError> {
         norms: [norm.clone(), norm.clone()],
     };
     let options = StackOptions {
+        design: Design::Bert,
         first_norm: norm,
         heads: 2,
         activation: Activation::Gelu,

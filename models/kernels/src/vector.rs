@@ -3,7 +3,7 @@
 use std::array::from_fn;
 use std::f32::consts::{FRAC_1_SQRT_2, LOG2_E};
 
-use crate::simd::{LANES, ROUNDER, Simd, Task};
+use crate::simd::{InstructionSet, LANES, ROUNDER, Simd, Task};
 
 /// Function between the two feed-forward layers of a transformer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,6 +14,15 @@ pub enum Activation {
     GeluTanh,
     /// `max(x, 0)`.
     Relu,
+    /// `x / (1 + exp(-x))`.
+    Silu,
+}
+
+impl Activation {
+    /// Replaces each value by its activation.
+    pub fn apply(self, values: &mut [f32]) {
+        InstructionSet::best().run(Activate(self, values));
+    }
 }
 
 /// Weights of a layer normalisation (Ba et al. 2016).
@@ -25,6 +34,15 @@ pub struct Norm {
     pub shift: Vec<f32>,
     /// Number that is added to the variance.
     pub epsilon: f32,
+}
+
+impl Norm {
+    /// Normalises the rows `[rows, width]` in place.
+    pub fn apply(&self, rows: &mut [f32]) {
+        if !self.scale.is_empty() {
+            InstructionSet::best().run(Normalise { norm: self, rows, added: &[] });
+        }
+    }
 }
 
 /// Combines the lanes of a vector in one fixed order.
@@ -89,6 +107,10 @@ fn activate<S: Simd>(simd: S, activation: Activation, x: S::Floats) -> S::Floats
             const SLOPE: f32 = -2.0 * 0.797_884_6 * LOG2_E;
             let cubic = simd.mul(x, polynomial(simd, simd.mul(x, x), [0.044_715 * SLOPE, SLOPE]));
             simd.div(x, simd.add(one, power_of_two(simd, simd.min(simd.splat(60.0), cubic))))
+        }
+        Activation::Silu => {
+            let exponent = simd.min(simd.splat(60.0), simd.mul(x, simd.splat(-LOG2_E)));
+            simd.div(x, simd.add(one, power_of_two(simd, exponent)))
         }
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use verdict_kernels::{
-    Activation, InputProfile, InstructionSet, Layer, Linear, MatrixView, Norm, QuantizedWeights,
-    Stack, StackOptions, multiply,
+    Activation, Design, InputProfile, InstructionSet, Layer, Linear, MatrixView, Norm,
+    QuantizedWeights, RotaryAttention, Stack, StackOptions, multiply,
 };
 
 /// Numbers from -1 to 1, by a linear congruential generator.
@@ -104,18 +104,27 @@ proptest! {
         inner in 1..50_usize,
         lengths in prop::collection::vec(1..50_usize, 1..4),
         activation in prop::sample::select(
-            vec![Activation::Gelu, Activation::GeluTanh, Activation::Relu],
+            vec![Activation::Gelu, Activation::GeluTanh, Activation::Relu, Activation::Silu],
         ),
+        is_modern: bool,
+        reach in prop::option::of(0..20_usize),
     ) {
         let (mut numbers, width) = (Numbers(seed), heads * head_width);
-        let projections = Stack::shapes(width, inner).map(|[outputs, inputs]| {
+        let (design, shapes) = if is_modern && head_width.is_multiple_of(2) {
+            let attention = RotaryAttention { base: 100.0, reach };
+            (Design::ModernBert(vec![attention]), Stack::gated_shapes(width, inner))
+        } else {
+            (Design::Bert, Stack::shapes(width, inner))
+        };
+        let projections = shapes.map(|[outputs, inputs]| {
             let (weights, bias) = (numbers.take(outputs * inputs), numbers.take(outputs));
             let float = Linear::new(&weights, &bias, inputs).unwrap();
             Arc::new(if bias[0] > 0.0 { quantize(&weights, &bias, &[]) } else { float })
         });
         let norm = Norm { scale: numbers.take(width), shift: numbers.take(width), epsilon: 1e-5 };
         let layer = Layer { projections, norms: [norm.clone(), norm.clone()] };
-        let options = StackOptions { first_norm: norm, heads, activation, distance_bias: Vec::new() };
+        let options =
+            StackOptions { design, first_norm: norm, heads, activation, distance_bias: Vec::new() };
         let stack = Stack::new(vec![layer], options).unwrap();
         let mut texts: Vec<_> = lengths.iter().map(|length| numbers.take(length * width)).collect();
         let batch = texts.concat();
@@ -153,6 +162,7 @@ fn an_encoder_keeps_the_bits_of_the_last_release() {
         let norm = Norm { scale: numbers.take(WIDTH), shift: numbers.take(WIDTH), epsilon: 1e-5 };
         let layer = Layer { projections, norms: [norm.clone(), norm.clone()] };
         let options = StackOptions {
+            design: Design::Bert,
             first_norm: norm,
             heads: 2,
             activation: Activation::Gelu,

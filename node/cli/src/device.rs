@@ -16,8 +16,8 @@ const CALL_TOKENS_MAX: usize = 4096;
 #[derive(Debug, Args)]
 pub struct DeviceArgs {
     /// Device of encoders and of the training of text networks; default: auto. A GPU needs a program
-    /// that was built with the feature `gpu`.
-    #[arg(long, value_name = "auto|cpu|gpu:N", help_heading = None::<&str>)]
+    /// that was built with the feature `gpu`, and `ndarray` one with the feature `ndarray`.
+    #[arg(long, value_name = "auto|cpu|ndarray|gpu:N", help_heading = None::<&str>)]
     device: Option<DeviceChoice>,
 }
 

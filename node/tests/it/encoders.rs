@@ -8,11 +8,15 @@ use serde_json::Value as Json;
 const FIXTURES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/encoders");
 
-/// Runs a command in a folder. The word `ENCODER` stands for a Hugging Face folder.
+/// Runs a command in a folder. The words `ENCODER` and `MODERN` stand for Hugging Face folders.
 fn run(folder: &Path, arguments: &str, status: i32) -> Json {
-    let encoder = format!("{FIXTURES}/bert_embedding");
+    let expand = |word: &str| match word {
+        "ENCODER" => format!("{FIXTURES}/bert_embedding"),
+        "MODERN" => format!("{FIXTURES}/modernbert"),
+        other => other.to_owned(),
+    };
     let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
-    command.args(arguments.split(' ').map(|word| word.replace("ENCODER", &encoder))).arg("--json");
+    command.args(arguments.split(' ').map(expand)).arg("--json");
     let output = command.current_dir(folder).env("XDG_CACHE_HOME", folder).output().unwrap();
     assert_eq!(output.status.code(), Some(status), "{output:?}");
     serde_json::from_slice(&output.stdout).unwrap()
@@ -80,20 +84,57 @@ fn a_fine_tuned_model_is_quantized_only_if_it_agrees() {
     assert!(accepted["agreement"].as_f64() < Some(0.99), "{accepted}");
 }
 
-#[cfg(feature = "gpu")]
 #[test]
-fn networks_train_and_encoders_run_on_the_gpu() {
+fn modernbert_is_fine_tuned_in_burn_and_served_by_the_packed_engine() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     write_rows(folder);
-    let data = "--data rows.csv --label kind --device gpu:0";
+
+    let data = "--data rows.csv --label kind";
+    let tuning = "--encoder MODERN --fine-tune --learning-rate 0.001 --epochs 2";
+    let trained = run(folder, &format!("train {data} --text text {tuning} --out tuned"), 0);
+
+    let curve = &trained["report"]["curve"];
+    let loss = |epoch: usize| curve[epoch]["validation_loss"].as_f64().unwrap();
+    assert!(loss(1) < loss(0), "{curve}");
+    assert_eq!(run(folder, &format!("eval {data} --model tuned"), 0)["accuracy"], 1.0);
+}
+
+#[cfg(feature = "gpu")]
+#[test]
+fn networks_train_and_encoders_run_on_the_gpu() {
+    train_and_serve("gpu:0", "wgpu");
+}
+
+#[test]
+fn networks_train_and_encoders_run_on_ndarray_if_the_build_has_it() {
+    if cfg!(feature = "ndarray") {
+        return train_and_serve("ndarray", "ndarray");
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    write_rows(folder.path());
+    let train = "train --data rows.csv --label kind --text text --device ndarray --out model";
+    let refusal = run(folder.path(), train, 1);
+    assert!(refusal["error"].as_str().unwrap().contains("`--features ndarray`"), "{refusal}");
+}
+
+fn train_and_serve(device: &str, engine: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_rows(folder);
+    let data = format!("--data rows.csv --label kind --device {device}");
     for network in ["--encoder ENCODER --fine-tune --learning-rate 0.001", "--network cnn"] {
         let train = format!("train {data} --text text --epochs 2 --batch-size 32 --out model");
         let curve = &run(folder, &format!("{train} {network}"), 0)["report"]["curve"];
         assert_eq!(curve[1]["validation_accuracy"], 1.0, "{curve}");
         assert_eq!(run(folder, &format!("eval {data} --model model"), 0)["accuracy"], 1.0);
     }
+    let tune = format!("train {data} --text text --encoder MODERN --fine-tune --out model");
+    run(folder, &format!("{tune} --epochs 1"), 0);
+    assert_eq!(run(folder, &format!("eval {data} --model model"), 0)["accuracy"], 1.0);
+
     run(folder, "model import ENCODER --out encoder", 0);
-    let embed = "model embed --model encoder --data rows.csv --out out.csv --device gpu:0";
-    assert_eq!(run(folder, embed, 0)["engine"], "wgpu");
+    let embed = "model embed --model encoder --data rows.csv --out out.csv --device";
+    assert_eq!(run(folder, &format!("{embed} {device}"), 0)["engine"], engine);
 }

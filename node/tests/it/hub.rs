@@ -12,8 +12,8 @@ const MODEL: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/encoders/bert");
 const COMMIT: &str = "0123456789abcdef0123456789abcdef01234567";
 
-/// Returns the status with further headers, and the body. The model `old` is renamed, and `corrupt`
-/// has other bytes than its hashes say.
+/// Returns the status with further headers, and the body. The model `old` is renamed, `corrupt` has
+/// other bytes than its hashes say, and `bart` has an architecture that Verdict does not run.
 fn respond(path: &str, has_token: bool) -> (String, Vec<u8>) {
     let parts: Vec<&str> = path.splitn(6, '/').collect();
     let ["", "acme", model, "resolve", revision, file] = parts[..] else { panic!("{path}") };
@@ -31,6 +31,9 @@ fn respond(path: &str, has_token: bool) -> (String, Vec<u8>) {
     else {
         return (format!("404 Not Found\r\nX-Repo-Commit: {COMMIT}"), Vec::new());
     };
+    if (model, file) == ("bart", "config.json") {
+        body = br#"{"model_type": "bart"}"#.to_vec();
+    }
     let head = format!("200 OK\r\nX-Repo-Commit: {COMMIT}\r\nETag: \"{}\"", sha256_hex(&body));
     body[0] ^= u8::from(model == "corrupt");
     (head, body)
@@ -93,6 +96,19 @@ fn a_model_is_downloaded_once_into_the_usual_cache() {
 
     assert!(weights("acme/old", &[("HF_HUB_CACHE", "other")]) == local);
     assert!(folder.join("other/models--acme--old/refs/main").is_file());
+}
+
+#[test]
+fn an_unknown_architecture_is_refused_before_its_weights_are_downloaded() {
+    let (folder, (hub, requests)) = (tempfile::tempdir().unwrap(), start_hub());
+
+    let output = import(folder.path(), &hub, "acme/bart", &[]);
+
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("`model_type` is \"bart\""), "{error}");
+    assert!(error.contains("\ntorch.onnx.export("), "{error}");
+    let downloads: Vec<_> = requests.try_iter().filter(|line| line.starts_with("GET")).collect();
+    assert!(downloads.iter().all(|line| !line.contains("safetensors")), "{downloads:?}");
 }
 
 #[test]

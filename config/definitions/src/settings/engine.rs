@@ -46,7 +46,7 @@ impl Default for RulesSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct InferenceSettings {
-    /// Device of encoders: `auto`, `cpu` or `gpu:N`.
+    /// Device of encoders: `auto`, `cpu`, `ndarray` or `gpu:N`.
     #[schemars(with = "String")]
     pub device: DeviceChoice,
     /// Number of compute threads for small models; 0 for one per core.

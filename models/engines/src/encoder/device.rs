@@ -1,7 +1,7 @@
 //! An encoder on a burn backend, which is usually a GPU.
 //!
 //! A GPU compiles programs for each new shape, which takes seconds. So each length bucket has only a
-//! few batch sizes, and all of them run once when the model is loaded.
+//! few batch sizes, and all of them run once when the model is loaded. ndarray needs neither.
 
 use std::sync::Arc;
 
@@ -39,25 +39,34 @@ impl OnDevice {
             backend.attempt(|device| Ok(Graph::new(&packed.config, &packed.weights(), device)));
         let loaded = Self { backend, packed: Arc::clone(packed), graph };
 
-        for power in LENGTH_MIN.ilog2()..=bucket(max_tokens).ilog2() {
-            let length = 1 << power;
-            for count in loaded.batch_sizes(length) {
-                loaded.call(&[], [count, length], 1);
-            }
+        if loaded.backend.has_fixed_shapes {
+            loaded.warm_up(max_tokens);
         }
         loaded
     }
 
-    /// Sends the states of the `last` layers to the sink. Returns `None` if the device is lost.
+    fn warm_up(&self, max_tokens: usize) {
+        let lengths =
+            (LENGTH_MIN.ilog2()..=bucket(max_tokens).ilog2()).map(|power| 1_usize << power);
+        for length in lengths.filter(|length| fits_device(*length, self.packed.config.heads)) {
+            for count in self.batch_sizes(length) {
+                self.call(&[], [count, length], 1);
+            }
+        }
+    }
+
+    /// Sends the states of the `last` layers to the sink, except for windows that are too long for a
+    /// device. Returns `None` if the device is lost.
     pub fn run(
         &self,
         windows: &[&[TokenRows]],
         last: usize,
         sink: &mut StateSink<'_>,
     ) -> Option<()> {
-        let width = self.packed.config.width;
+        let Config { width, heads, .. } = self.packed.config;
         let length_of = |number: &usize| bucket(windows[*number].len());
         let mut order: Vec<usize> = (0..windows.len()).collect();
+        order.retain(|number| fits_device(length_of(number), heads));
         order.sort_by_key(length_of);
 
         for mut waiting in order.chunk_by(|left, right| length_of(left) == length_of(right)) {
@@ -65,7 +74,10 @@ impl OnDevice {
             let sizes = self.batch_sizes(length);
 
             while !waiting.is_empty() {
-                let count = choose_batch_size(&sizes, waiting.len());
+                let mut count = choose_batch_size(&sizes, waiting.len());
+                if !self.backend.has_fixed_shapes {
+                    count = count.min(waiting.len());
+                }
                 let (numbers, rest) = waiting.split_at(count.min(waiting.len()));
                 waiting = rest;
 
@@ -104,11 +116,17 @@ impl OnDevice {
 
     fn batch_sizes(&self, length: usize) -> Vec<usize> {
         // The largest tensor is that of the feed-forward block, or the attention scores.
-        let Config { width, inner_width, heads, .. } = self.packed.config;
-        let token_bytes = width.max(inner_width).max(heads * length) * size_of::<f32>();
+        let Config { family, width, inner_width, heads, .. } = self.packed.config;
+        let widened = if family.is_modern() { 2 * inner_width } else { inner_width };
+        let token_bytes = width.max(widened).max(heads * length) * size_of::<f32>();
 
         plan_batch_sizes(length, token_bytes, self.backend.options.call_tokens_max)
     }
+}
+
+/// Returns whether the attention scores of one padded window fit a tensor.
+const fn fits_device(length: usize, heads: usize) -> bool {
+    heads * length * length * size_of::<f32>() <= TENSOR_BYTES_MAX
 }
 
 /// Returns the numbers of windows that a call may have, in ascending order. There is at least one.
@@ -147,6 +165,7 @@ mod tests {
     fn no_tensor_exceeds_what_every_driver_binds() {
         // A window of 512 tokens has 12 MiB of attention scores in BERT.
         assert_eq!(plan_batch_sizes(512, 12 * 512 * 4, 1 << 24), [1, 8, 10]);
+        assert!(fits_device(1024, 12) && !fits_device(2048, 12));
     }
 
     #[test]

@@ -3,13 +3,16 @@
 
 use burn::module::{Module, Param};
 use burn::tensor::{Device, Tensor, TensorData, activation, module};
-use verdict_kernels::{Activation, PROJECTIONS};
+use verdict_kernels::{Activation, PROJECTIONS, RotaryAttention};
 
-use super::config::{Config, DISTANCES, distance_bucket};
+use super::config::{Config, DISTANCES, Family, distance_bucket};
 use super::packed::Packed;
 use super::tokens::TokenRows;
 use super::weights::Weights;
 use crate::network::tensor_values;
+
+/// Score of a key that a query must not see. It is finite, so a query that sees no key gives no NaN.
+const HIDDEN: f32 = -1e30;
 
 #[derive(Module, Debug)]
 struct Dense {
@@ -131,7 +134,7 @@ impl Graph {
 
         let mut states = normalise(0, batch.embeddings.clone());
         let mut mask =
-            batch.mask.clone().sub_scalar(1.0).mul_scalar(1e30).reshape([count, 1, 1, length]);
+            batch.mask.clone().sub_scalar(1.0).mul_scalar(-HIDDEN).reshape([count, 1, 1, length]);
         if let Some(table) = &self.distances {
             let distance = |at: usize| (at % length).cast_signed() - (at / length).cast_signed();
             let buckets = (0..length * length).map(|at| distance_bucket(distance(at)) as i32);
@@ -139,6 +142,23 @@ impl Graph {
             let bias = module::embedding(table.val(), Tensor::from_data(buckets, &mask.device()));
             mask = mask + bias.permute([2, 0, 1]).reshape([1, heads, length, length]);
         }
+        let modern = match config.family {
+            Family::ModernBert(modern) => Some(modern),
+            _ => None,
+        };
+        let attentions = modern.iter().flat_map(|modern| modern.attentions);
+        let rotations: Vec<Rotation> =
+            attentions.map(|attention| Rotation::new(attention, width / heads, &mask)).collect();
+
+        // BERT adds a block's output to the normalised states, and ModernBERT to the sum before that.
+        let mut residual = states.clone();
+        let mut add_and_normalise = |number: usize, output: Tensor<2>| {
+            let sum = residual.clone() + dropout(output);
+            let normalised = normalise(number, sum.clone());
+            residual = if modern.is_some() { sum } else { normalised.clone() };
+            normalised
+        };
+
         let mut outputs = Vec::with_capacity(config.layers);
         for (number, layer) in self.dense.as_chunks::<PROJECTIONS>().0.iter().enumerate() {
             let [query, key, value, output, widen, narrow] = layer;
@@ -146,20 +166,79 @@ impl Graph {
                 let projected = dense.forward(states.clone());
                 projected.reshape([count, length, heads, width / heads]).swap_dims(1, 2)
             });
+            let rotation = modern.map(|modern| &rotations[modern.attention_index(number)]);
+            let (queries, keys, mask) = match rotation {
+                Some(rotation) => (rotation.apply(queries), rotation.apply(keys), &rotation.mask),
+                None => (queries, keys, &mask),
+            };
             let scores =
                 queries.matmul(keys.transpose()).div_scalar(((width / heads) as f64).sqrt());
             let context = activation::softmax(scores + mask.clone(), 3).matmul(values);
             let context = context.swap_dims(1, 2).reshape([count * length, width]);
-            states = normalise(2 * number + 1, states + dropout(output.forward(context)));
-            let inner = widen.forward(states.clone());
-            let inner = match config.activation {
-                Activation::Gelu => activation::gelu(inner),
-                Activation::GeluTanh => activation::gelu_approximate(inner),
-                Activation::Relu => activation::relu(inner),
-            };
-            states = normalise(2 * number + 2, states + dropout(narrow.forward(inner)));
+            states = add_and_normalise(2 * number + 1, output.forward(context));
+
+            let inner = activate(config, widen.forward(states));
+            states = add_and_normalise(2 * number + 2, narrow.forward(inner));
             outputs.push(states.clone());
         }
         outputs
+    }
+}
+
+/// Applies the function between the feed-forward layers. In ModernBERT, the second half of a row gates
+/// the first.
+fn activate(config: &Config, inner: Tensor<2>) -> Tensor<2> {
+    let function = |values: Tensor<2>| match config.activation {
+        Activation::Gelu => activation::gelu(values),
+        Activation::GeluTanh => activation::gelu_approximate(values),
+        Activation::Relu => activation::relu(values),
+        Activation::Silu => activation::silu(values),
+    };
+    if !config.family.is_modern() {
+        return function(inner);
+    }
+
+    let half = config.inner_width;
+    function(inner.clone().narrow(1, 0, half)) * inner.narrow(1, half, half)
+}
+
+/// The tensors that all layers with one kind of rotary attention share in a batch.
+struct Rotation {
+    /// `[1, 1, length, head_width / 2]`.
+    sines: Tensor<4>,
+    cosines: Tensor<4>,
+    /// The term of the scores that hides the padding, and the keys beyond a query's reach.
+    mask: Tensor<4>,
+}
+
+impl Rotation {
+    /// `padding` is `[windows, 1, 1, length]`.
+    fn new(attention: RotaryAttention, head_width: usize, padding: &Tensor<4>) -> Self {
+        let [.., length] = padding.dims();
+        let load = |values: Vec<f32>, columns: usize| -> Tensor<4> {
+            Tensor::from_data(TensorData::new(values, [1, 1, length, columns]), &padding.device())
+        };
+
+        let mut mask = padding.clone();
+        if let Some(reach) = attention.reach.filter(|reach| *reach < length) {
+            let is_near = |at: usize| (at / length).abs_diff(at % length) <= reach;
+            let band = (0..length * length).map(|at| if is_near(at) { 0.0 } else { HIDDEN });
+            mask = mask + load(band.collect(), length);
+        }
+
+        let (sines, cosines): (Vec<f32>, Vec<f32>) =
+            attention.angles(length, head_width).into_iter().unzip();
+        Self { sines: load(sines, head_width / 2), cosines: load(cosines, head_width / 2), mask }
+    }
+
+    /// Rotates queries or keys `[windows, heads, length, head_width]`.
+    fn apply(&self, heads: Tensor<4>) -> Tensor<4> {
+        let [.., half] = self.sines.dims();
+        let front = heads.clone().narrow(3, 0, half);
+        let back = heads.narrow(3, half, half);
+
+        let new_front = front.clone() * self.cosines.clone() - back.clone() * self.sines.clone();
+        let new_back = back * self.cosines.clone() + front * self.sines.clone();
+        Tensor::cat(vec![new_front, new_back], 3)
     }
 }

@@ -32,6 +32,14 @@ pub const MODEL_FIELDS: &str = "model_type architectures vocab_size hidden_size 
     pooler_size_per_head pooler_type do_sample early_stopping length_penalty max_length min_length \
     no_repeat_ngram_size num_beams num_return_sequences repetition_penalty temperature top_k top_p";
 
+/// Further fields of ModernBERT's `config.json`, in the same order.
+pub const MODERN_BERT_FIELDS: &str = "hidden_activation norm_eps layer_types local_attention \
+    global_attn_every_n_layers rope_parameters global_rope_theta local_rope_theta attention_bias \
+    mlp_bias norm_bias classifier_bias classifier_pooling classifier_activation is_causal=false \
+    causal_mask=false decoder_bias embedding_dropout mlp_dropout initializer_cutoff_factor \
+    deterministic_flash_attn reference_compile repad_logits_with_grad sparse_prediction \
+    sparse_pred_ignore_index cls_token_id mask_token_id";
+
 /// Fields of `tokenizer_config.json`: those that the importer reads, those that a call of the
 /// tokenizer sets anew or that its fast version ignores, and those for decoding and bookkeeping.
 pub const TOKENIZER_FIELDS: &str = "tokenizer_class model_max_length max_len truncation_side \

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use sha2::{Digest, Sha256};
 use verdict_kernels::{
-    InstructionSet, KernelError, Layer, Linear, Norm, Probe, QuantizedWeights, Stack, StackOptions,
+    Design, InstructionSet, KernelError, Layer, Linear, Norm, Probe, QuantizedWeights, Stack,
+    StackOptions,
 };
 
-use super::config::{Config, DISTANCE_MAX, DISTANCES, FIRST_NORM, Family, distance_bucket};
+use super::config::{Config, DISTANCE_MAX, DISTANCES, Family, HEAD_NORM, distance_bucket};
 use super::tokens::TokenRows;
 use super::weights::{Array, Weights};
 use crate::NeuralError;
@@ -50,15 +51,11 @@ impl Packed {
             projections.push(Arc::new(pack_linear(&rest, &name, inputs)?));
             rest.0.entry(format!("{name}.weight")).and_modify(|array| array.bytes = Vec::new());
         }
-        let norm = |name: &str| Norm {
-            scale: rest.floats(name, "weight"),
-            shift: rest.floats(name, "bias"),
-            epsilon: config.epsilon,
-        };
+        let norm = |name: &str| read_norm(&rest, name, config.epsilon);
         let layers = projections.as_chunks().0.iter().cloned().enumerate();
         let layers = layers.map(|(number, projections)| Layer {
             projections,
-            norms: config.family.norms(number).map(|name| norm(&name)),
+            norms: config.layer_norms(number).map(|name| norm(&name)),
         });
         let Config { heads, activation, .. } = config;
         let table = rest.0.get(DISTANCES).map(Array::floats);
@@ -68,8 +65,9 @@ impl Packed {
         };
         let distance_bias = table.map(|table| (0..heads).map(|at| of_head(&table, at)).collect());
         let distance_bias = distance_bias.unwrap_or_default();
+        let first_norm = norm(config.family.first_norm());
         let options =
-            StackOptions { first_norm: norm(FIRST_NORM), heads, activation, distance_bias };
+            StackOptions { design: design(&config), first_norm, heads, activation, distance_bias };
         let stack = Stack::new(layers.collect(), options).map_err(unfit)?;
         let head =
             config.family.head().into_iter().filter(|name| rest.part(name, "bias").is_some());
@@ -132,15 +130,29 @@ impl Packed {
         };
         let (mut hidden, mut logits) = (Vec::new(), Vec::new());
         dense.apply(pooled, &mut hidden).map_err(unfit)?;
-        for value in &mut hidden {
-            *value = match self.config.family {
-                Family::DistilBert => value.max(0.0),
-                Family::Bert | Family::Roberta | Family::Mpnet => f64::from(*value).tanh() as f32,
-            };
+        match self.config.family {
+            Family::DistilBert => hidden.iter_mut().for_each(|value| *value = value.max(0.0)),
+            Family::Bert | Family::Roberta | Family::Mpnet => {
+                hidden.iter_mut().for_each(|value| *value = f64::from(*value).tanh() as f32);
+            }
+            Family::ModernBert(modern) => {
+                modern.head_activation.apply(&mut hidden);
+                read_norm(&self.rest, HEAD_NORM, self.config.epsilon).apply(&mut hidden);
+            }
         }
         output.apply(&hidden, &mut logits).map_err(unfit)?;
         Ok(logits)
     }
+}
+
+fn design(config: &Config) -> Design {
+    let Family::ModernBert(modern) = config.family else { return Design::Bert };
+    let attention = |layer: usize| modern.attentions[modern.attention_index(layer)];
+    Design::ModernBert((0..config.layers).map(attention).collect())
+}
+
+fn read_norm(weights: &Weights, name: &str, epsilon: f32) -> Norm {
+    Norm { scale: weights.floats(name, "weight"), shift: weights.floats(name, "bias"), epsilon }
 }
 
 fn pack_linear(weights: &Weights, name: &str, inputs: usize) -> Result<Linear, NeuralError> {

@@ -122,6 +122,10 @@ pub fn drop_length(tokenizer: Vec<u8>, length: usize) -> Vec<u8> {
 }
 
 fn find_class(config: &Json, model: &Json, origin: &mut Origin) -> Class {
+    // transformers ignores the class that a ModernBERT names.
+    if model["model_type"] == "modernbert" {
+        return Class::Plain;
+    }
     let named = config["tokenizer_class"].as_str().or(model["tokenizer_class"].as_str());
     let name = named.or(model["model_type"].as_str()).unwrap_or_default().to_lowercase();
     match name.trim_end_matches("fast").trim_end_matches("tokenizer") {

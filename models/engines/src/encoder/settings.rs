@@ -163,7 +163,9 @@ impl Settings {
         options: &EncoderOptions,
         origin: &mut Origin,
     ) -> Result<(Self, ModelFiles), NeuralError> {
-        let model = origin.read_known(files, CONFIG, origin::MODEL_FIELDS)?;
+        let further = if config.family.is_modern() { origin::MODERN_BERT_FIELDS } else { "" };
+        let known = [origin::MODEL_FIELDS, further].join(" ");
+        let model = origin.read_known(files, CONFIG, known.trim_end())?;
         origin.check_version(origin::TRANSFORMERS, &model["transformers_version"]);
         let sentence = SentenceSettings::read(files, origin)?;
         let (pooling, normalise) = sentence.read_modules(files, options, origin)?;

@@ -8,7 +8,8 @@ use half::{bf16, f16};
 use safetensors::tensor::{Dtype, TensorView};
 use serde::Deserialize;
 
-use super::config::{BUCKETS, Config, DISTANCES, Family};
+use super::config::{BUCKETS, Config, DISTANCES, Family, HEAD_NORM};
+use super::modern_bert::Biases;
 use crate::folder::{read_json, tensors};
 use crate::{ModelFiles, NeuralError};
 
@@ -56,6 +57,14 @@ impl Array {
             Dtype::I8 => bytes.iter().map(|byte| f32::from(byte.cast_signed())).collect(),
             _ => bytes.as_chunks().0.iter().copied().map(f32::from_le_bytes).collect(),
         }
+    }
+
+    /// Returns the first, second or third part of the rows, if there are three equal parts.
+    fn third(&self, number: usize) -> Option<Self> {
+        let mut shape = self.shape.clone();
+        *shape.first_mut().filter(|rows| rows.is_multiple_of(3))? /= 3;
+        let bytes = self.bytes.chunks_exact((self.bytes.len() / 3).max(1)).nth(number)?;
+        Some(Self { dtype: self.dtype, shape, bytes: bytes.to_vec() })
     }
 
     fn find_fault(&self, shape: &[usize], may_be_int8: bool) -> Option<String> {
@@ -124,6 +133,14 @@ impl Weights {
     /// others and returns their names. The error names each weight that does not fit.
     pub fn check(&mut self, config: &Config, classes: usize) -> Result<Vec<String>, NeuralError> {
         let expected = self.expected_shapes(config, classes);
+        // A model folder has the converted weights, whose biases training or int8 may have changed.
+        if let Family::ModernBert(modern) = config.family
+            && self.part("layers.0.attn.Wqkv", "weight").is_some()
+        {
+            self.split_joined_projections(config.layers);
+            self.fill_biases(&expected, modern.biases);
+        }
+
         let mut faults = Vec::new();
         for (name, shape) in &expected {
             let has_scales = expected.contains_key(&format!("{name}_scale"));
@@ -136,7 +153,8 @@ impl Weights {
         let unused = self.0.extract_if(.., |name, _| !expected.contains_key(name));
         let unused: Vec<String> = unused.map(|(name, _)| name).collect();
         // A head for pretraining is harmless. An unused weight inside a layer means another graph.
-        if faults.is_empty() && !unused.iter().any(|name| name.contains(".layer.")) {
+        let is_in_layer = |name: &String| name.contains(".layer.") || name.starts_with("layers.");
+        if faults.is_empty() && !unused.iter().any(is_in_layer) {
             return Ok(unused);
         }
         faults.extend(unused.iter().map(|name| format!("`{name}` is unused")));
@@ -145,6 +163,28 @@ impl Weights {
             faults.join("; ")
         );
         Err(NeuralError::folder(WEIGHTS, detail))
+    }
+
+    /// Splits ModernBERT's one projection of queries, keys and values into the three of the engines.
+    fn split_joined_projections(&mut self, layers: usize) {
+        for layer in 0..layers {
+            for part in ["weight", "bias"] {
+                let name = |projection: &str| format!("layers.{layer}.attn.{projection}.{part}");
+                let Some(joined) = self.0.remove(&name("Wqkv")) else { continue };
+                for (number, projection) in ["Wq", "Wk", "Wv"].into_iter().enumerate() {
+                    self.0.extend(joined.third(number).map(|array| (name(projection), array)));
+                }
+            }
+        }
+    }
+
+    /// Gives a bias of zeros to each layer that ModernBERT's configuration leaves without one.
+    fn fill_biases(&mut self, expected: &BTreeMap<String, Vec<usize>>, biases: Biases) {
+        for (name, shape) in expected {
+            if let Some(layer) = name.strip_suffix(".bias").filter(|layer| !biases.include(layer)) {
+                self.put(layer, "bias", shape, &vec![0.0; shape.iter().product()]);
+            }
+        }
     }
 
     fn expected_shapes(&self, config: &Config, classes: usize) -> BTreeMap<String, Vec<usize>> {
@@ -157,7 +197,8 @@ impl Weights {
         let mut expect = |layer: &str, part: &str, shape: &[usize]| {
             shapes.insert(format!("{layer}.{part}"), shape.to_vec());
         };
-        for norm in config.norms() {
+        let head_norm = (classes > 0 && config.family.is_modern()).then(|| HEAD_NORM.to_owned());
+        for norm in config.norms().chain(head_norm) {
             expect(&norm, "weight", &[width]);
             expect(&norm, "bias", &[width]);
         }
@@ -191,6 +232,6 @@ pub fn weight_files(files: &ModelFiles) -> Result<BTreeSet<String>, NeuralError>
 
 /// Removes the family's prefix, and renames what checkpoints from TensorFlow call gamma and beta.
 fn plain_name(name: &str, family: Family) -> String {
-    let below = name.strip_prefix(family.as_str()).and_then(|rest| rest.strip_prefix('.'));
+    let below = name.strip_prefix(family.prefix()).and_then(|rest| rest.strip_prefix('.'));
     below.unwrap_or(name).replace("Norm.gamma", "Norm.weight").replace("Norm.beta", "Norm.bias")
 }

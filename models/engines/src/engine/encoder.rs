@@ -12,8 +12,11 @@ use super::{Engine, EngineEntry, Lane, RowCost};
 use crate::encoder::{TextEncoder, Tokens};
 use crate::{ModelFiles, NeuralError, occlusion};
 
+/// Names of the networks of imported encoders.
+pub const NETWORKS: &[&str] = &["bert", "distilbert", "roberta", "mpnet", "modernbert"];
+
 pub const ENTRY: EngineEntry = EngineEntry {
-    networks: &["bert", "distilbert", "roberta", "mpnet"],
+    networks: NETWORKS,
     read: |manifest, files| {
         Ok(Arc::new(EncoderEngine::new(manifest, TextEncoder::from_files(files)?)?))
     },

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 use verdict_config::model::ModelRow;
 use verdict_engines::encoder::TextEncoder;
-use verdict_engines::encoder::config::{CONFIG, WORDS};
+use verdict_engines::encoder::config::CONFIG;
 use verdict_engines::encoder::tokenizer::{TOKENIZER, guarded};
 use verdict_engines::encoder::weights::{Array, Weights};
 use verdict_engines::folder::read_json;
@@ -59,7 +59,7 @@ pub fn prune(
     config["vocab_size"] = kept.len().into();
     sources.insert(TOKENIZER.to_owned(), json.to_string().into_bytes());
     sources.insert(CONFIG.to_owned(), format!("{config:#}").into_bytes());
-    weights.0.entry(WORDS.to_owned()).and_modify(|table| {
+    weights.0.entry(encoder.packed.config.family.words().to_owned()).and_modify(|table| {
         let rows: Vec<f32> = kept.iter().flat_map(|id| table.row(*id as usize)).collect();
         *table = Array::new(table.dtype, &[kept.len(), encoder.width()], &rows);
     });

@@ -1,9 +1,9 @@
-//! Import of BERT, DistilBERT, RoBERTa and MPNet from an unchanged Hugging Face folder.
+//! Import of BERT, DistilBERT, RoBERTa, MPNet and ModernBERT from an unchanged Hugging Face folder.
 
 use serde_json::Value as Json;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelTask, ModelValue};
 use verdict_engines::dataset::LABELS_MAX;
-use verdict_engines::encoder::config::{CONFIG, Config};
+use verdict_engines::encoder::config::{CONFIG, Config, Family};
 use verdict_engines::encoder::origin::Origin;
 use verdict_engines::encoder::settings::{SENTENCE_CONFIG, Settings};
 use verdict_engines::encoder::weights::{Weights, weight_files};
@@ -51,7 +51,10 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
         check_classifier(&json, classifies, options)?;
         let named = json["id2label"].as_object().map(serde_json::Map::len);
         settings.classes = named.or(classes).unwrap_or(2).clamp(1, LABELS_MAX);
-        settings.pooling = Pooling::Cls;
+        settings.pooling = match config.family {
+            Family::ModernBert(modern) => modern.head_pooling,
+            _ => Pooling::Cls,
+        };
         let own = (0..settings.classes).filter_map(|at| json["id2label"][at.to_string()].as_str());
         manifest.labels =
             options.labels_for(settings.classes.max(2), own.map(Into::into).collect())?;

@@ -72,7 +72,8 @@ pub fn keeps_titles(champion: &Model, method: LearningMethod, options: &MethodOp
 
 /// Returns whether a model has a pretrained encoder that can carry a new head.
 pub(super) fn can_get_head(model: &ModelManifest) -> bool {
-    matches!(model.network.as_str(), "encoder_head" | "bert" | "distilbert" | "roberta" | "mpnet")
+    let network = model.network.as_str();
+    (network == "encoder_head" || verdict_engines::engine::encoder::NETWORKS.contains(&network))
         && (1..=TEXTS_MAX).contains(&count_texts(&model.columns))
 }
 

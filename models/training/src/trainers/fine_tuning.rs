@@ -26,6 +26,9 @@ const DEFAULT_RATE: f64 = 5e-5;
 const DEFAULT_DROPOUT: f32 = 0.1;
 /// Factor of the logits. It makes the new layer learn that much faster than the pretrained ones.
 const LOGIT_SCALE: f32 = 20.0;
+/// Maximum number of tokens of a text that train. The gradients of the attention take memory by the
+/// square of the length, and ModernBERT reads 8,192 tokens.
+const TOKENS_MAX: usize = 512;
 
 #[derive(Module, Debug)]
 struct Network {
@@ -113,7 +116,11 @@ fn fit(
     options: &TrainOptions,
     host: &mut dyn TrainHost,
 ) -> Result<Fitted<Network>, NeuralError> {
-    let first_window = |text| Ok(encoder.tokenize(text, None)?.windows.swap_remove(0));
+    let first_window = |text| {
+        let mut window = encoder.tokenize(text, None)?.windows.swap_remove(0);
+        window.truncate(TOKENS_MAX);
+        Ok(window)
+    };
     let rows =
         dataset.rows.iter().map(|row| texts_of(&dataset.columns, row).map(first_window).collect());
     let texts = Texts {

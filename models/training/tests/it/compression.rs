@@ -25,7 +25,7 @@ fn compressed(name: &str, options: &CompressionOptions<'_>) -> (Model, Model, Co
 
 #[test]
 fn int8_stays_near_f32_on_new_rows_and_is_independent_of_the_batch() {
-    for name in ["bert", "distilbert", "roberta"] {
+    for name in ["bert", "distilbert", "roberta", "modernbert"] {
         let (model, small, report) = compressed(name, &INT8);
         assert_eq!((small.engine(), report.layers_in_f32.len()), ("packed_int8", 0));
         assert_eq!(small.manifest().parent, Some(verdict_engines::content_hash(&model.to_files())));
@@ -74,7 +74,7 @@ fn half_precision_nearly_halves_the_folder() {
 #[test]
 fn a_pruned_vocabulary_gives_the_same_bits_on_its_corpus_and_spells_other_words() {
     let corpus = sentences(3).rows;
-    for name in ["bert", "roberta"] {
+    for name in ["bert", "roberta", "modernbert"] {
         let options = CompressionOptions { int8: false, corpus: Some(&corpus), ..INT8 };
         let (model, small, report) = compressed(name, &options);
         assert!(report.vocabulary_after < report.vocabulary_before, "{report:?}");

@@ -35,6 +35,20 @@ fn a_configuration_that_does_not_fit_names_the_weights_or_the_key() {
 }
 
 #[test]
+fn a_modernbert_that_does_not_fit_names_the_weights_or_the_key() {
+    for (key, value, expected) in [
+        ("num_hidden_layers", json!(3), "`layers.3.attn.Wqkv.weight` is unused"),
+        ("mlp_bias", json!(true), "`layers.0.mlp.Wi.bias` is missing"),
+        ("num_attention_heads", json!(16), "heads of an even width"),
+        ("rope_parameters/full_attention/rope_type", json!("yarn"), "python export.py"),
+        ("rope_parameters/sliding_attention/rope_theta", json!(0), "`rope_theta` is 0"),
+        ("head_dim", json!(4), "does not apply `head_dim`"),
+    ] {
+        assert_refused(&edited("modernbert", "config.json", key, value), expected);
+    }
+}
+
+#[test]
 fn corrupted_weights_are_refused() {
     let index = "model.safetensors.index.json";
     assert_refused(&edited("bert", index, "weight_map/x", json!("../x")), "../x: is missing");

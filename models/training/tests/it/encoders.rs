@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde::Deserialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use verdict_config::model::{ModelRow, ModelValue};
 use verdict_engines::{Backend, EncoderOptions, Model, ModelFiles, Pooling, TextEncoder, Tokens};
 use verdict_training::import::{ImportOptions, ImportTask, hugging_face};
@@ -80,7 +80,7 @@ fn backends() -> Vec<Backend> {
         Backend::ndarray(),
         #[cfg(feature = "gpu")]
         Backend::select("gpu:0".parse().unwrap(), Default::default())
-            .map(|()| Backend::gpu().unwrap())
+            .map(|()| Backend::selected().unwrap())
             .unwrap(),
     ]
 }
@@ -115,7 +115,39 @@ fn compare(
 #[test]
 fn four_families_classify_texts_and_pairs_as_pytorch_does() {
     // The files are f32 in shards, f16, bf16 and f16.
-    for name in ["bert", "distilbert", "roberta", "mpnet"] {
+    classify_as_pytorch_does(&["bert", "distilbert", "roberta", "mpnet"]);
+}
+
+#[test]
+fn modernbert_classifies_beyond_its_local_window_as_pytorch_does() {
+    // The windows have 8 and 21 tokens.
+    assert!(references("modernbert").iter().any(|row| row.ids.len() > 100));
+    classify_as_pytorch_does(&["modernbert", "modernbert_biased"]);
+}
+
+#[test]
+fn modernbert_with_the_keys_of_transformers_4_embeds_as_pytorch_does() {
+    let mut files = folder("modernbert");
+    let mut config: Json = serde_json::from_slice(&files["config.json"]).unwrap();
+    for (key, value) in [
+        ("layer_types", Json::Null),
+        ("rope_parameters", Json::Null),
+        ("global_attn_every_n_layers", json!(3)),
+        ("global_rope_theta", json!(160_000.0)),
+        ("local_rope_theta", json!(10_000.0)),
+        ("position_embedding_type", json!("absolute")),
+        ("layer_norm_eps", json!(0.5)),
+    ] {
+        config[key] = value;
+    }
+    files.insert("config.json".to_owned(), config.to_string().into_bytes());
+
+    let model = imported(&files, Some(ImportTask::Embedding), EncoderOptions::default());
+    compare(&model, "modernbert", |own, texts| own.embed(texts).unwrap(), |row| row.mean.clone());
+}
+
+fn classify_as_pytorch_does(names: &[&str]) {
+    for &name in names {
         let model = imported(&folder(name), None, EncoderOptions::default());
         compare(&model, name, |own, texts| own.logits(texts).unwrap(), |row| row.logits.clone());
         compare(

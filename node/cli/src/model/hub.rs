@@ -18,10 +18,11 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 use verdict_engines::ModelFiles;
-use verdict_engines::encoder::config::CONFIG;
+use verdict_engines::encoder::config::{CONFIG, Config};
 use verdict_engines::encoder::tokenizer::TOKENIZER;
 use verdict_engines::encoder::weights::{INDEX, WEIGHTS, weight_files};
 
+use super::import::refused;
 use super::source::{MODEL_BYTES_MAX, SETTINGS_BYTES_MAX, encoder_files, read_bounded};
 use crate::output::Output;
 use crate::{Failure, data};
@@ -73,6 +74,7 @@ pub fn locate(source: &Path, revision: Option<&str>, output: &Output) -> Result<
         Ok(snapshot) => Ok(snapshot),
         Err(HubError::Unreachable(cause)) => model.find_cached(&cause),
         Err(HubError::Failed(cause)) => Err(model.failure(&cause)),
+        Err(HubError::Unsupported(error)) => Err(refused(error, Path::new(name))),
     }
 }
 
@@ -182,6 +184,7 @@ impl HubModel<'_> {
         for file in encoder_files(fetch(TOKENIZER, SETTINGS_BYTES_MAX)?) {
             fetch(file, SETTINGS_BYTES_MAX)?;
         }
+        self.check_architecture(client, commit)?;
         let mut found = MODEL_FILES.into_iter().map(|file| (file, fetch(file, MODEL_BYTES_MAX)));
         let Some((file, fetched)) = found.find(|(_, fetched)| !matches!(fetched, Ok(false))) else {
             let detail =
@@ -207,6 +210,24 @@ impl HubModel<'_> {
         }
         self.output.note(format!("Using {} at {commit}.", self.name));
         Ok(snapshot)
+    }
+
+    /// Refuses a model by its downloaded configuration, unless the import would take an ONNX graph.
+    fn check_architecture(&self, client: &HubClient, commit: &str) -> Result<(), HubError> {
+        let snapshot = self.snapshot(commit);
+        let read = |name: &str| {
+            Some((name.to_owned(), read_bounded(&snapshot.join(name), SETTINGS_BYTES_MAX).ok()?))
+        };
+        let files: ModelFiles = [CONFIG, "modules.json"].into_iter().filter_map(read).collect();
+        let Err(error) = Config::read(&files) else { return Ok(()) };
+
+        for file in MODEL_FILES {
+            if matches!(client.describe(commit, file)?, Lookup::Found(_)) {
+                let is_graph = file.ends_with(".onnx");
+                return if is_graph { Ok(()) } else { Err(HubError::Unsupported(error)) };
+            }
+        }
+        Err(HubError::Unsupported(error))
     }
 
     /// Puts a file into the snapshot. Returns whether the commit has the file.

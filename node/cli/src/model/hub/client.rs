@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
+use verdict_engines::NeuralError;
 use verdict_outbound::{Authorities, Call, Client, ClientOptions, Method, Proxy, Response};
 
 use super::{home_folder, is_plain, is_set, path_variable, variable};
@@ -24,6 +25,8 @@ pub enum HubError {
     /// The hub gave no response, or is out of order. The cache may replace it.
     Unreachable(String),
     Failed(String),
+    /// The configuration shows that the import would refuse the weights.
+    Unsupported(NeuralError),
 }
 
 /// Response to a request for a file.
