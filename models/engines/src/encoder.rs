@@ -307,12 +307,14 @@ mod tests {
     use super::*;
 
     fn fixture() -> ModelFiles {
-        let folder = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../training/tests/fixtures/encoders/bert_embedding"
-        );
-        let read =
-            |name: &str| (name.to_owned(), std::fs::read(format!("{folder}/{name}")).unwrap());
+        read_fixture("bert_embedding")
+    }
+
+    fn read_fixture(model: &str) -> ModelFiles {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../training/tests/fixtures/encoders");
+        let read = |name: &str| {
+            (name.to_owned(), std::fs::read(format!("{folder}/{model}/{name}")).unwrap())
+        };
         [CONFIG, TOKENIZER, WEIGHTS].map(read).into()
     }
 
@@ -350,6 +352,30 @@ mod tests {
         assert!(
             found.iter().zip(expected).all(|(found, expected)| (found - expected).abs() < 1e-5)
         );
+    }
+
+    #[test]
+    fn a_text_that_is_too_long_for_a_device_runs_on_the_packed_engine() {
+        let mut files = read_fixture("modernbert");
+        let mut config: serde_json::Value = read_json(&files, CONFIG).unwrap();
+        config["max_position_embeddings"] = 8_192.into();
+        files.insert(CONFIG.to_owned(), config.to_string().into_bytes());
+        let mut tokenizer: serde_json::Value = read_json(&files, TOKENIZER).unwrap();
+        tokenizer["truncation"]["max_length"] = 4_200.into();
+        files.insert(TOKENIZER.to_owned(), tokenizer.to_string().into_bytes());
+
+        let mut backend = Backend::flex();
+        backend.has_fixed_shapes = false;
+        let on_cpu = TextEncoder::from_files(&files).unwrap();
+        let on_device = on_cpu.clone().on(backend);
+
+        let short = on_cpu.tokenize("win cash", None).unwrap();
+        let long = on_cpu.tokenize(&"win cash ".repeat(3_000), None).unwrap();
+        let found = on_device.embed(&[&short, &long]).unwrap();
+
+        assert_eq!((long.len(), on_device.engine()), (4_200, "flex"));
+        assert_eq!(found[0], on_device.embed(&[&short]).unwrap()[0]);
+        assert_eq!(found[1], on_cpu.embed(&[&long]).unwrap()[0]);
     }
 
     #[test]
