@@ -27,7 +27,7 @@ const REVISION_WAIT: Duration = Duration::from_secs(1);
 /// The requests of monitoring.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum MonitoringRequest {
-    /// Returns the node's sums. They have no decision and no sensitive value.
+    /// Returns the node's sums. They have IDs of decisions, but no input and no sensitive value.
     Summary { query: Query, revision: u64 },
 }
 

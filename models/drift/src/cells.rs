@@ -133,6 +133,11 @@ impl OutputReader {
         Self { labels, positive }
     }
 
+    /// Returns whether the score is that of the best label, and not a risk.
+    pub const fn is_score_confidence(&self) -> bool {
+        self.labels.len() > 1 && self.positive.is_none()
+    }
+
     /// Returns the cells of [`OUTPUTS`]. The score is the risk, or else the highest score.
     pub fn cells(&self, output: &ModelScores) -> [Cell<'_>; 3] {
         let scores = output.scores.iter().enumerate().filter(|(_, score)| score.is_finite());

@@ -12,7 +12,7 @@ use verdict_config::model::{
 
 use crate::cells::{Cell, Census, OUTPUTS, OutputReader, text};
 use crate::error::total;
-use crate::quality::{self, ColumnQuality};
+use crate::quality::{self, ColumnQuality, Shortening};
 use crate::signals::{self, EmbeddingSums, Words};
 use crate::{
     DriftReport, FeatureDrift, FeatureKind, Finding, FurtherMeasures, Thresholds, features,
@@ -119,6 +119,9 @@ fn compare_column(
             let [low, high] = reference.range();
             quality.ranges = Some([[low, high], current.range()]);
             quality.outside = current.count() - current.histogram(&[low, high.next_up()])[1];
+            if kind == FeatureKind::Text {
+                quality.shortening = Shortening::find(reference, current);
+            }
             let bins = reference.deciles();
             let counts = current.histogram(&bins.edges);
             let further = further_measures(&bins.counts, &counts).map(|binned| FurtherMeasures {
@@ -153,8 +156,8 @@ fn compare_column(
         }
     };
     let mut feature = FeatureDrift { name: name.to_owned(), kind, ..measured };
-    let findings = quality.check(&mut feature);
-    (feature, findings)
+    let checks = quality.check(&mut feature);
+    (feature, quality::listed(&checks))
 }
 
 fn further_measures(reference: &[u64], current: &[u64]) -> Option<FurtherMeasures> {

@@ -2,7 +2,7 @@
 //!
 //! A [`Profile`] describes reference rows, and a [`Reference`] binds it to a model. An
 //! [`Accumulator`] counts live rows in bounded memory and merges across nodes. [`compare`] makes a
-//! [`DriftReport`] of one window, and an [`Alarm`] judges a sequence of windows. [`files`] compares
+//! [`DriftReport`] of one window, and [`RecentRows`] give the [`Alarm`] of live traffic. [`files`] compares
 //! two whole tables by the same measures, without sketches. [`stream`] finds changes in one series.
 //!
 //! A change is *drift* only if it is both significant and large. With enough rows every difference
@@ -26,16 +26,17 @@
 //! ```
 
 mod accumulator;
-mod alarm;
 mod cells;
 mod distribution;
 mod error;
 mod features;
 pub mod files;
 mod html;
+mod judgement;
 pub mod measures;
 mod profile;
 mod quality;
+mod recent;
 mod reference;
 mod report;
 mod signals;
@@ -44,11 +45,12 @@ mod temporal;
 mod window;
 
 pub use accumulator::Accumulator;
-pub use alarm::{Alarm, Thresholds};
 pub use distribution::Distribution;
 pub use error::DriftError;
 pub use html::html;
+pub use judgement::Thresholds;
 pub use profile::{ColumnProfile, Profile};
+pub use recent::{Alarm, InputProblems, LiveRow, RecentRows, SHORT_ROWS};
 pub use reference::{Reference, ReferenceSource};
 pub use report::{
     Baseline, Bin, DriftReport, FeatureDrift, FeatureKind, Finding, FurtherMeasures, JointTest,

@@ -225,12 +225,15 @@ pub struct Finding {
     pub column: String,
     /// The type of the problem.
     pub problem: Problem,
-    /// The share of current rows with the problem.
+    /// The share of current rows with the problem. For new kinds of text it is a lower bound.
     pub share: f64,
     /// Whether the problem is frequent, and chance does not explain it.
     pub serious: bool,
     /// The description for people.
     pub message: String,
+    /// IDs of up to five recent decisions whose text has the problem; only in a model's `health`.
+    #[serde(default)]
+    pub examples: Vec<String>,
 }
 
 /// A type of problem.
@@ -252,6 +255,31 @@ pub enum Problem {
     ColumnAbsent,
     /// Only the current file has the column.
     ColumnNew,
+    /// Texts are empty. Only a model's `health` separates them from absent ones.
+    Empty,
+    /// Texts are truncated, or most of them are shorter.
+    Shorter,
+    /// There are new kinds of text; only in a model's `health`.
+    NewTexts,
+}
+
+impl Problem {
+    /// Describes the problem without any value of a row.
+    #[must_use]
+    pub const fn describe(self) -> &'static str {
+        match self {
+            Self::MissingRate => "the share of absent values has changed",
+            Self::NewCategories => "there are new categories",
+            Self::OutOfRange => "values are outside the known range",
+            Self::TypeChange => "values have another type",
+            Self::Duplicates => "rows repeat",
+            Self::ColumnAbsent => "the column is absent",
+            Self::ColumnNew => "the column is new",
+            Self::Empty => "texts are empty",
+            Self::Shorter => "texts are shorter, as if truncated",
+            Self::NewTexts => "there are new kinds of text",
+        }
+    }
 }
 
 /// A model's performance on labelled rows.

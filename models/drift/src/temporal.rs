@@ -3,7 +3,8 @@
 //! Their rows are not independent: all rows of an hour have that hour, and a count since the first
 //! payment only grows. So every live window differs from the reference, also on a calm day.
 
-use crate::alarm::WARNING_EFFECT;
+use crate::judgement::WARNING_EFFECT;
+use crate::quality::Check;
 use crate::{DriftReport, FeatureKind, Problem};
 
 /// The p-value from which the predictions have changed.
@@ -21,7 +22,7 @@ pub fn is_temporal(definition: &str) -> bool {
 }
 
 /// Withdraws the tests of these columns, unless the predictions have changed too. Measures stay.
-pub fn discount(report: &mut DriftReport, columns: &[String]) {
+pub fn discount(report: &mut DriftReport, checks: &mut [Check], columns: &[String]) {
     if columns.is_empty() {
         return;
     }
@@ -37,11 +38,13 @@ pub fn discount(report: &mut DriftReport, columns: &[String]) {
 
         let lost = feature.missing_current - feature.missing_reference;
         let is_broken = lost >= LOST_SHARE_MIN * (1.0 - feature.missing_reference);
-        for finding in report.quality.iter_mut().filter(|finding| finding.column == feature.name) {
-            finding.serious &= match finding.problem {
+        for check in checks.iter_mut().filter(|check| check.finding.column == feature.name) {
+            let counts = match check.finding.problem {
                 Problem::MissingRate => is_broken,
                 problem => problem == Problem::TypeChange,
             };
+            check.finding.serious &= counts;
+            check.is_suspect &= counts;
         }
     }
 

@@ -3,14 +3,14 @@
 use crate::accumulator::SeriesCounts;
 use crate::error::total;
 use crate::measures::share;
-use crate::quality::{self, ColumnQuality};
+use crate::quality::{self, Check, ColumnQuality, Shortening};
 use crate::reference::Series;
 use crate::{
-    Accumulator, Distribution, DriftError, DriftReport, FeatureDrift, Finding, Reference,
+    Accumulator, Distribution, DriftError, DriftReport, FeatureDrift, FeatureKind, Reference,
     ReferenceSource, Thresholds, features, temporal,
 };
 
-/// Compares one window with the reference. [`crate::Alarm`] judges a sequence of such reports.
+/// Compares one window with the reference.
 ///
 /// # Errors
 /// [`DriftError::OtherReference`] or [`DriftError::Corrupted`] if the counts do not fit.
@@ -19,6 +19,15 @@ pub fn compare(
     window: &Accumulator,
     thresholds: &Thresholds,
 ) -> Result<DriftReport, DriftError> {
+    measure(reference, window, thresholds).map(|(report, _)| report)
+}
+
+/// Like [`compare`], but also returns every check of an input's quality.
+pub fn measure(
+    reference: &Reference,
+    window: &Accumulator,
+    thresholds: &Thresholds,
+) -> Result<(DriftReport, Vec<Check>), DriftError> {
     window.check(&Accumulator::new(reference))?;
     let (profile, rows) = (reference.profile(), window.rows());
     let has_profile = reference.source() != ReferenceSource::None;
@@ -30,11 +39,12 @@ pub fn compare(
         ..DriftReport::default()
     };
     let mut absent = Vec::new();
+    let mut checks = Vec::new();
     for (series, counts) in reference.series.iter().zip(&window.series) {
         match compare_series(series, counts) {
-            Some((feature, findings)) if series.role.is_input() => {
+            Some((feature, of_column)) if series.role.is_input() => {
                 report.features.push(feature);
-                report.quality.extend(findings);
+                checks.extend(of_column);
             }
             Some((signal, _)) => report.signals.push(signal),
             None if has_profile && total(&counts.bins) > 0 => absent.push(series.name.as_str()),
@@ -61,17 +71,19 @@ pub fn compare(
     }
     let names: Vec<&str> = reference.column_names.iter().map(String::as_str).collect();
     report.signals.extend(reference.dependence.compare(&window.pairs, &names, &reference.temporal));
+    temporal::discount(&mut report, &mut checks, &reference.temporal);
+    report.quality = quality::listed(&checks);
+
     let shares =
         profile.duplicate_share.map(|before| [before, window.sample.duplicate_share(rows)]);
     let duplicates = shares.and_then(|shares| quality::duplicates(shares, [profile.rows, rows]));
     // The share is an estimate, so a small rise means nothing.
     report.quality.extend(duplicates.filter(|finding| finding.serious));
-    temporal::discount(&mut report, &reference.temporal);
     report.judge(thresholds);
-    Ok(report)
+    Ok((report, checks))
 }
 
-fn compare_series(series: &Series, counts: &SeriesCounts) -> Option<(FeatureDrift, Vec<Finding>)> {
+fn compare_series(series: &Series, counts: &SeriesCounts) -> Option<(FeatureDrift, Vec<Check>)> {
     let profile = &series.profile;
     let missing = profile.bins().map(|bins| bins.missing).or(profile.missing).unwrap_or(0);
     let mut quality = ColumnQuality {
@@ -90,10 +102,12 @@ fn compare_series(series: &Series, counts: &SeriesCounts) -> Option<(FeatureDrif
         let current = Distribution::of_sketch(&counts.sketch);
         let both = profile.distribution.as_ref().zip(current.as_ref());
         quality.ranges = both.map(|(reference, current)| [reference.range(), current.range()]);
+        let lengths = both.filter(|_| series.role == FeatureKind::Text);
+        quality.shortening = lengths.and_then(|(before, now)| Shortening::find(before, now));
         features::of_numbers(profile.bins()?, &counts.bins, both, profile.sketched)
     };
     let (name, importance) = (series.name.clone(), profile.importance);
     let mut feature = FeatureDrift { name, kind: series.role, importance, ..measured };
-    let findings = quality.check(&mut feature);
-    Some((feature, findings))
+    let checks = quality.check(&mut feature);
+    Some((feature, checks))
 }

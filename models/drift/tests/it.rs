@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 
+#[path = "it/alarm.rs"]
+mod alarm;
 #[path = "it/behaviour.rs"]
 mod behaviour;
 #[path = "it/hostile.rs"]

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use verdict_config::TimestampMs;
-use verdict_config::model::{ModelRow, ModelScores, ModelValue};
+use verdict_config::model::ModelValue;
 use verdict_config::settings::MonitoringSettings;
-use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
+use verdict_drift::{
+    Baseline, DriftReport, LiveRow, Profile, RecentRows, Reference, Severity, Thresholds, compare,
+};
 use verdict_labels::enforcement::unenforced_note;
 
 use crate::class_accuracy::{accuracy_of, loss_of};
@@ -20,10 +22,12 @@ use crate::statistics::Statistics;
 use crate::summary::{DRIFT_WINDOWS_MAX, DriftRows, Query, Subject, Summary, Sums};
 use crate::sums::{Merge, ratio, total};
 use crate::usage::Usage;
-use crate::windows::{Dimension, ModelKey, Name, Series};
+use crate::windows::{Dimension, ModelKey, Name, Windows, window_start};
 
 /// The fewest labels from which a frozen window replaces the baseline of performance.
 const BASELINE_LABELS_MIN: u64 = 100;
+/// The usual time between two judgements of the newest rows by the leader.
+const LOOK_INTERVAL_MS: f64 = 10_000.0;
 
 /// What a report needs to know about a model version.
 #[derive(Debug)]
@@ -46,11 +50,18 @@ impl ReportedModel {
     }
 
     /// Adds a row for drift. Hidden cells go first, because even a hash of them could be guessed.
-    pub fn observe(&self, series: &mut Series, mut row: ModelRow, output: Option<&ModelScores>) {
-        for (_, cell) in row.iter_mut().enumerate().filter(|(at, _)| self.hidden.contains(at)) {
+    pub fn observe(&self, windows: &mut Windows, flow: &Name, row: LiveRow<'_>) {
+        let mut values = row.values.to_vec();
+        for (_, cell) in values.iter_mut().enumerate().filter(|(at, _)| self.hidden.contains(at)) {
             *cell = ModelValue::Missing;
         }
-        series.drift(&self.reference).observe(&self.reference, &row, output);
+        // The vector of a text reveals much of the text.
+        let embedding = row.embedding.filter(|_| self.hidden.is_empty());
+        let row = LiveRow { values: &values, embedding, ..row };
+
+        let Some(series) = windows.at(row.at).model(&self.key, flow) else { return };
+        row.add_to(series.drift(&self.reference), &self.reference);
+        windows.recent.observe((self.key.clone(), flow.clone()), &self.reference, &row);
     }
 }
 
@@ -64,6 +75,7 @@ pub struct Gathered {
     sums: Sums,
     usages: Vec<Usage>,
     ledger: Ledger,
+    recent: RecentRows,
 }
 
 impl Gathered {
@@ -77,6 +89,7 @@ impl Gathered {
         let mut coverage = MonitoringCoverage { from, until, window_ms, ..Default::default() };
         let (mut sums, mut usages, mut first_at) = (Sums::default(), Vec::new(), None);
         let mut ledger = Ledger::default();
+        let mut recent = RecentRows::default();
         for (node, response) in responses {
             match response.and_then(Summary::check_size) {
                 Ok(summary) if !query.scope.has_region(summary.region.as_deref()) => {}
@@ -93,6 +106,7 @@ impl Gathered {
                     sums.merge(&summary.sums);
                     usages.push(summary.usage);
                     ledger.merge(&summary.ledger);
+                    recent.merge(&summary.recent);
                 }
                 Err(reason) => {
                     coverage.missing_nodes.push(node);
@@ -119,7 +133,7 @@ impl Gathered {
         if sums.drift.rejected > 0 {
             coverage.dropped.insert("drift_unfit".to_owned(), sums.drift.rejected);
         }
-        Self { query, settings: settings.clone(), coverage, first_at, sums, usages, ledger }
+        Self { query, settings: settings.clone(), coverage, first_at, sums, usages, ledger, recent }
     }
 
     /// Returns the time from `from`, or from the first request, until the report.
@@ -186,6 +200,7 @@ impl Gathered {
         };
         report.detections.sort_by_key(|detection| detection.at);
         self.add_drift(&mut report, &model.reference);
+        self.add_alarm(&mut report, &model.reference);
         report.health = self.health(&report, model);
         report
     }
@@ -221,10 +236,7 @@ impl Gathered {
     }
 
     fn add_drift(&self, report: &mut ModelMonitoring, reference: &Reference) {
-        let MonitoringSettings { false_alarm_interval_ms, window_ms, .. } = self.settings;
-        let windows_between_false_alarms =
-            (false_alarm_interval_ms / window_ms.max(1)).max(1) as f64;
-        let thresholds = Thresholds { windows_between_false_alarms, ..Thresholds::default() };
+        let thresholds = Thresholds::default();
         let notes = &mut report.coverage.notes;
         let mut judge = |drift: &DriftRows| -> Option<DriftReport> {
             let compared = compare(reference, drift.rows.as_ref()?, &thresholds);
@@ -234,17 +246,42 @@ impl Gathered {
         // An older window may lack the rows of a node that had more windows.
         let newest: BTreeMap<_, _> =
             self.sums.drift_windows.iter().rev().take(DRIFT_WINDOWS_MAX).collect();
-        let mut alarm = Alarm::default();
         for window in &mut report.windows {
             window.drift = newest.get(&window.from).and_then(|rows| judge(rows));
-            if let Some(drift) = &mut window.drift {
-                alarm.update(drift, &thresholds);
-                if !window.open {
-                    report.drift_alarm = Some(drift.severity);
-                }
-            }
         }
         notes.dedup();
+    }
+
+    /// Judges the newest rows, unless all of them are older than the windows that nodes keep.
+    fn add_alarm(&self, report: &mut ModelMonitoring, reference: &Reference) {
+        let Query { until, window_ms, .. } = self.query;
+        let kept_ms = window_ms.saturating_mul(self.settings.windows.into());
+        if self.recent.last_at().is_none_or(|at| until.0.saturating_sub(at.0) > kept_ms) {
+            return;
+        }
+
+        let last_window = window_start(TimestampMs(until.0.saturating_sub(window_ms)), window_ms);
+        let windows = self.sums.drift_windows.range(last_window..);
+        let windows: Vec<_> = windows.filter_map(|(_, drift)| drift.rows.as_ref()).collect();
+        let level = LOOK_INTERVAL_MS / self.settings.false_alarm_interval_ms as f64;
+        let false_discovery_rate = level.min(Thresholds::default().false_discovery_rate);
+        let alarm = self.recent.judge(reference, &windows, &Thresholds { false_discovery_rate });
+        let Some(alarm) = alarm else { return };
+
+        report.drift_alarm = Some(if !alarm.proven.drifted.is_empty() {
+            Severity::Drift
+        } else if !alarm.lingering.drifted.is_empty() {
+            Severity::Warning
+        } else {
+            Severity::None
+        });
+        report.health = ModelHealth {
+            drifted: alarm.proven.drifted,
+            quality: alarm.proven.findings,
+            lingering: alarm.lingering,
+            outside_share: alarm.outside_share,
+            ..ModelHealth::default()
+        };
     }
 
     /// Returns the sliding window of a query for this model as a reference profile.

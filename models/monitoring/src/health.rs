@@ -1,6 +1,6 @@
 //! The judgement of a model's recent windows against its baseline.
 
-use verdict_drift::{Baseline, DriftReport, Finding};
+use verdict_drift::Baseline;
 use verdict_stats::metrics::{accuracy_standard_error, auc_standard_error};
 use verdict_stats::ranking::{Mass, RARE_SHARE};
 
@@ -16,8 +16,6 @@ const CLASS_LABELS_MIN: u64 = 5;
 const AUC_ERROR_MAX: f64 = 0.05;
 /// The share of rows outside the reference from which the estimate gets a pessimistic variant.
 const OUTSIDE_SHARE_MIN: f64 = 0.2;
-/// The share of a small window's rows that shows a known problem to go on.
-const ONGOING_SHARE_MIN: f64 = 0.5;
 
 /// A measure of one or more windows.
 #[derive(Clone, Copy)]
@@ -149,31 +147,9 @@ fn losses(
     losses.filter(|loss| (loss.value + loss.standard_error).is_finite()).collect()
 }
 
-/// Returns the serious findings that occur in two of the windows, each once. A window of two rows
-/// proves nothing, so the `whole` time of the report may prove its problem.
-fn lasting_findings(windows: &[&DriftReport], whole: Option<&DriftReport>) -> Vec<Finding> {
-    let proven = |finding: &Finding| {
-        let known = whole?.quality.iter().find(|known| {
-            known.serious && (&known.column, known.problem) == (&finding.column, finding.problem)
-        });
-        known.filter(|_| finding.share >= ONGOING_SHARE_MIN)
-    };
-    let findings = windows.iter().flat_map(|window| &window.quality);
-    let all: Vec<&Finding> = findings
-        .filter_map(|finding| if finding.serious { Some(finding) } else { proven(finding) })
-        .collect();
-
-    let is_first_of_two = |at: &usize| {
-        let is_same = |other: &&Finding| {
-            (&other.column, other.problem) == (&all[*at].column, all[*at].problem)
-        };
-        !all[..*at].iter().any(is_same) && all[at + 1..].iter().any(is_same)
-    };
-    (0..all.len()).filter(is_first_of_two).map(|at| all[at].clone()).collect()
-}
-
 impl ModelHealth {
-    /// Judges the windows of a report, for a model with this number of labels.
+    /// Judges the windows of a report, for a model with this number of labels. The state of the
+    /// inputs stays that of the report.
     #[must_use]
     pub fn new(report: &ModelMonitoring, labels: usize) -> Self {
         Self::of_spans(report, labels, &newest_first(report), 0.0)
@@ -187,47 +163,17 @@ impl ModelHealth {
         spans: &[&Measures],
         unlabelled: f64,
     ) -> Self {
-        let closed = report.windows.iter().rev().filter(|window| !window.open);
-        let drift: Vec<_> = closed.filter_map(|window| window.drift.as_ref()).take(3).collect();
-        let tests = drift.first().into_iter().flat_map(|newest| newest.tests());
-        let drifted = tests.filter(|test| test.drifted && test.kind.is_input());
-        let drifted: Vec<String> = drifted.map(|test| test.name.clone()).collect();
+        let inputs = report.health.clone();
         let losses = report
             .baseline
             .map(|baseline| losses(report, baseline, spans, unlabelled))
             .unwrap_or_default();
         let estimate = losses.iter().find(|loss| loss.measure == LossMeasure::EstimatedAccuracy);
-        let outside = drift.first().and_then(|newest| newest.outside_share);
-        let outside = outside.filter(|share| *share >= OUTSIDE_SHARE_MIN && !drifted.is_empty());
+        let outside = (inputs.outside_share)
+            .filter(|share| *share >= OUTSIDE_SHARE_MIN && !inputs.drifted.is_empty());
         let pessimistic_accuracy = estimate.zip(outside).map(|(estimate, outside)| {
             (1.0 - outside) * estimate.value + outside / labels.max(2) as f64
         });
-        let quality = lasting_findings(&drift, report.drift.as_ref());
-        Self { drifted, quality, losses, pessimistic_accuracy }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use verdict_drift::Problem;
-
-    use super::*;
-
-    fn missing(share: f64, serious: bool) -> DriftReport {
-        let column = "amount".to_owned();
-        let problem = Problem::MissingRate;
-        let finding = Finding { column, problem, share, serious, message: String::new() };
-        DriftReport { quality: vec![finding], ..DriftReport::default() }
-    }
-
-    #[test]
-    fn a_proven_problem_lasts_while_small_windows_have_it() {
-        let broken = &missing(1.0, false);
-        let sound = &DriftReport::default();
-        let proof = &missing(0.3, true);
-
-        assert_eq!(lasting_findings(&[broken, broken, sound], Some(proof)).len(), 1);
-        assert!(lasting_findings(&[sound, sound, broken], Some(proof)).is_empty());
-        assert!(lasting_findings(&[broken, broken, sound], Some(sound)).is_empty());
+        Self { losses, pessimistic_accuracy, ..inputs }
     }
 }

@@ -48,6 +48,6 @@ pub use summary::{Query, ReportScope, Subject, Summary};
 pub use sums::{Merge, Money};
 pub use usage::Usage;
 pub use windows::{
-    DIRECT_CALLS, Dimension, FlagEvaluation, ModelKey, Name, RuleCounts, SERIES_BYTES_MAX,
-    SLICES_MAX, Series, Slice, Window, Windows,
+    DIRECT_CALLS, Dimension, FlagEvaluation, ModelKey, Name, RecentInputs, RuleCounts,
+    SERIES_BYTES_MAX, SLICES_MAX, Series, Slice, Window, Windows,
 };

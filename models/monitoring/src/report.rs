@@ -1,5 +1,6 @@
 //! Reports as clients receive them. A measure without data is `null`, never 0.
 
+mod inputs;
 mod retraining;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use verdict_config::TimestampMs;
 use verdict_drift::{Baseline, DriftReport, Severity};
 use verdict_labels::accuracy::AccuracyRange;
 
+pub use inputs::InputCondition;
 pub use retraining::*;
 
 /// The reason in `dropped` for declines that matured without an outcome.
@@ -39,7 +41,7 @@ pub struct ModelMonitoring {
     pub windows: Vec<MonitoredWindow>,
     /// The sliding window against the version's profile; `null` without samples.
     pub drift: Option<DriftReport>,
-    /// The state of the inputs after the last closed window. It needs 2 of 3 significant windows.
+    /// The drift of the newest rows; `null` if it is unknown, as with fewer than 100 rows.
     pub drift_alarm: Option<Severity>,
     /// The performance that the version's profile or its validation rows promise.
     pub baseline: Option<Baseline>,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
 use verdict_config::time::{DAY_MS, HOUR_MS};
-use verdict_drift::Accumulator;
+use verdict_drift::{Accumulator, RecentRows};
 
 use crate::ledger::Ledger;
 use crate::statistics::Statistics;
@@ -129,6 +129,7 @@ pub struct Summary {
     pub(crate) sums: Sums,
     pub(crate) usage: Usage,
     pub(crate) ledger: Ledger,
+    pub(crate) recent: RecentRows,
 }
 
 impl Summary {
@@ -142,6 +143,10 @@ impl Summary {
             ledger: select_ledger(query, &usage.ledger),
             ..Self::default()
         };
+        if let Subject::Model(model, reference) = &query.subject {
+            summary.recent =
+                windows.recent.select(model, *reference, |flow| query.scope.has_flow(flow));
+        }
         let from = window_start(query.from, windows.window_ms);
         for (start, window) in windows.by_start.range(from..).rev() {
             summary.add_window(query, window_start(*start, query.window_ms), window);

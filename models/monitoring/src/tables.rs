@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::html;
 use verdict_config::TimestampMs;
-use verdict_drift::DriftReport;
+use verdict_drift::{DriftReport, FeatureDrift, SHORT_ROWS, Severity};
 use verdict_html::cells;
 
 use crate::report::{
@@ -55,6 +55,41 @@ fn accuracy_cell(measures: &Measures) -> String {
         Some(None) => "unknown".to_owned(),
         None => number(measures.realised.map(|found| found.accuracy), 3),
     }
+}
+
+/// Returns the state of a column or signal. `none` needs a test with enough values, and no problem.
+fn state_of(test: &FeatureDrift, report: &DriftReport) -> &'static str {
+    let is_broken = report.quality.iter().any(|found| found.serious && found.column == test.name);
+    match test.severity {
+        Severity::Drift => Severity::Drift.as_str(),
+        _ if is_broken => "broken",
+        Severity::None if test.p_value.is_none() || test.n_current < SHORT_ROWS => "unknown",
+        severity => severity.as_str(),
+    }
+}
+
+/// Returns the column, the finding and the examples of each problem that an alert would name.
+fn newest_inputs(report: &ModelMonitoring) -> Vec<[String; 3]> {
+    let health = &report.health;
+    let row = |column: &str, finding: &str| [column.to_owned(), finding.to_owned(), String::new()];
+
+    let mut rows = Vec::new();
+    for found in &health.quality {
+        rows.push([found.column.clone(), found.message.clone(), found.examples.join(" ")]);
+    }
+    for name in &health.drifted {
+        if health.quality.iter().all(|found| found.column != *name) {
+            rows.push(row(name, "the distribution has moved"));
+        }
+    }
+    if rows.is_empty() {
+        rows.push(match report.drift_alarm {
+            None => row("all", "unknown: a judgement needs a reference and 100 recent rows"),
+            Some(Severity::None) => row("all", "no problem"),
+            Some(_) => row("all", "a slight drift"),
+        });
+    }
+    rows
 }
 
 /// Lists the five largest counts.
@@ -211,9 +246,14 @@ impl Page {
         let mut page =
             Self::new(format!("model {}@{}", report.model, report.version), &report.coverage);
         page.add_details(&report.total, &report.by, &report.windows);
+        page.add(
+            "Newest inputs",
+            ["column", "finding", "example decisions"],
+            newest_inputs(report),
+        );
         if let Some(drift) = &report.drift {
             let rows = drift.features.iter().chain(&drift.signals).map(|feature| {
-                [feature.name.clone(), number(feature.psi, 3), feature.severity.as_str().to_owned()]
+                [feature.name.clone(), number(feature.psi, 3), state_of(feature, drift).to_owned()]
             });
             page.add("Drift", ["of", "PSI", "severity"], rows);
             let findings =

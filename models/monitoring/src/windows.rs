@@ -1,5 +1,7 @@
 //! The tumbling windows of one node. Every map in a window has a limit, and counts what it rejects.
 
+mod recent;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use verdict_drift::{Accumulator, Reference};
 
 use crate::statistics::{ClassCount, Counts, Label, Sample, Statistics};
 use crate::sums::{Merge, Money, shift};
+pub use recent::RecentInputs;
 
 /// The most arms and segments of one series.
 pub const SLICES_MAX: usize = 24;
@@ -253,6 +256,8 @@ pub struct Windows {
     models_max: usize,
     pub(crate) by_start: BTreeMap<TimestampMs, Window>,
     changed: BTreeSet<TimestampMs>,
+    /// The newest rows of the models. They are stored in a file of their own.
+    pub recent: RecentInputs,
 }
 
 impl Windows {
@@ -265,6 +270,7 @@ impl Windows {
             models_max: settings.models_max as usize,
             by_start,
             changed: BTreeSet::new(),
+            recent: RecentInputs::default(),
         }
     }
 
@@ -291,6 +297,8 @@ impl Windows {
 
     /// Removes the windows that are too old, and those that a wrong clock put far into the future.
     pub fn expire(&mut self, now: TimestampMs) {
+        self.recent.expire(now, self.models_max);
+
         let open = window_start(now, self.window_ms);
         let span_ms = self.window_ms.unsigned_abs().saturating_mul(self.count_max as u64);
         let mut room = self.count_max;
@@ -308,6 +316,7 @@ impl Windows {
     /// Removes the rows for drift whose reference is no longer that of their model. They may have
     /// values of a field that has become sensitive.
     pub fn retain_drift(&mut self, mut reference_of: impl FnMut(&ModelKey) -> Option<u64>) {
+        self.recent.retain(&mut reference_of);
         for (start, window) in &mut self.by_start {
             for ((model, _), series) in &mut window.models {
                 if series.drift.take_if(|(id, _)| Some(*id) != reference_of(model)).is_some() {

@@ -10,8 +10,8 @@ use verdict_actors::Handle;
 use verdict_alerts::Alert;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, report_failed_step};
-use verdict_config::ObjectKind;
 use verdict_config::definition::TriggerDefinition;
+use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Log, rollouts};
 use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::result::RecommendedAction;
@@ -24,6 +24,9 @@ use crate::learning::triggers::{self, PREFIX};
 
 /// The longest time between two rounds. Each asks every member about every model.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
+/// The shortest time between two looks at the newest rows. A look can only begin a round, so an alert
+/// begins at once and ends with a regular round.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 /// From this interval on, the rare runs of a duty that waits for a change are punctual enough.
 const POLLED_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The interval while a model cannot be judged, so that one failure does not look like a lasting one.
@@ -37,6 +40,16 @@ pub(crate) struct JudgeModels {
     failures: BTreeMap<String, ClusterError>,
     /// The end and the occasion of the last round.
     last: Option<(CalendarInstant, Occasion)>,
+    look: Look,
+}
+
+/// The last look at the newest rows.
+struct Look {
+    at: CalendarInstant,
+    /// The recent requests, by `NAME@VERSION`.
+    requests: BTreeMap<String, u64>,
+    /// The alerts that did not fire yet.
+    new_alerts: Vec<Alert>,
 }
 
 /// The term, the freeze and the triggers. A change of these begins a round at once.
@@ -48,7 +61,9 @@ impl LeaderDuty for JudgeModels {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(agent: &Agent) -> Self {
-        Self { runtime: agent.runtime.clone(), last: None, failures: BTreeMap::new() }
+        let look =
+            Look { at: CalendarInstant::now(), requests: BTreeMap::new(), new_alerts: Vec::new() };
+        Self { runtime: agent.runtime.clone(), last: None, failures: BTreeMap::new(), look }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
@@ -62,8 +77,10 @@ impl LeaderDuty for JudgeModels {
             if self.failures.is_empty() { interval } else { interval.min(RETRY_INTERVAL) };
         let occasion =
             (leader.term, rollouts::is_frozen(catalogue), triggers::definitions(catalogue).0);
-        if self.last.as_ref().is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion)
-        {
+        let is_due = (self.last.as_ref())
+            .is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion);
+        let is_look_due = interval > LOOK_INTERVAL && self.look.at.elapsed() >= LOOK_INTERVAL;
+        if is_due || (is_look_due && self.look_at_inputs(leader, &occasion.2).await?) {
             self.judge_all(leader, &occasion.2).await?;
             self.last = Some((CalendarInstant::now(), occasion));
         }
@@ -76,7 +93,61 @@ impl LeaderDuty for JudgeModels {
     }
 }
 
+/// Returns whether the duty judges a model.
+fn is_judged(
+    leader: &Leader,
+    model: &ObjectId,
+    definitions: &BTreeMap<String, TriggerDefinition>,
+) -> bool {
+    leader.catalogue.referrers_of(model).next().is_some()
+        || definitions.contains_key(model.name.as_str())
+}
+
 impl JudgeModels {
+    /// Returns whether the newest rows of a model have a new problem. It asks for only two windows,
+    /// and only about models with new requests, so it is much cheaper than a round.
+    async fn look_at_inputs(
+        &mut self,
+        leader: &Leader,
+        definitions: &BTreeMap<String, TriggerDefinition>,
+    ) -> Result<bool, ClusterError> {
+        let models = leader.catalogue.of_kind(ObjectKind::Model).map(|model| &model.id);
+        let judged: BTreeSet<&str> = models
+            .filter(|id| is_judged(leader, id, definitions))
+            .map(|id| id.name.as_str())
+            .collect();
+        if judged.is_empty() {
+            self.look.at = CalendarInstant::now();
+            return Ok(false);
+        }
+
+        let last_ms = i64::try_from(self.runtime.monitor().settings().window_ms).ok();
+        let scope = &ReportScope { last_ms, ..ReportScope::default() };
+        let overview = leader.cluster.monitor_all(&self.runtime, scope, None).await?;
+        let firing = leader.cluster.firing_alerts(Self::NAME);
+
+        let mut requests = BTreeMap::new();
+        let mut new_alerts = Vec::new();
+        for (version, measures) in overview.models {
+            let name = version.split_once('@').map_or(version.as_str(), |(name, _)| name);
+            let has_new_rows = self.look.requests.get(&version) != Some(&measures.requests);
+            // A round reports the failure of a model.
+            if has_new_rows
+                && judged.contains(name)
+                && let Ok(report) = leader.cluster.monitor_model(&self.runtime, name, scope).await
+            {
+                new_alerts.extend(triggers::input_alerts(&report, &firing));
+            }
+            requests.insert(version, measures.requests);
+        }
+        new_alerts.retain(|alert| !firing.contains(alert));
+
+        // An alert that the last round could not raise must not begin a round at every look.
+        let has_news = new_alerts.iter().any(|alert| !self.look.new_alerts.contains(alert));
+        self.look = Look { at: CalendarInstant::now(), requests, new_alerts };
+        Ok(has_news)
+    }
+
     async fn judge_all(
         &mut self,
         leader: &Leader,
@@ -90,7 +161,7 @@ impl JudgeModels {
         self.failures.clear();
         for id in &models {
             let (name, subject) = (id.name.as_str(), id.to_string());
-            if catalogue.referrers_of(id).next().is_none() && !definitions.contains_key(name) {
+            if !is_judged(leader, id, definitions) {
                 continue;
             }
             let known: Vec<Alert> =
@@ -103,6 +174,15 @@ impl JudgeModels {
                     firing.extend(known);
                 }
             }
+        }
+        // A firing alert keeps its text. So one that names another problem ends, and begins again.
+        let is_outdated = |old: &Alert| {
+            (firing.iter())
+                .any(|new| new.name == old.name && new.subject == old.subject && new != old)
+        };
+        if before.iter().any(is_outdated) {
+            let unchanged = before.iter().filter(|old| !is_outdated(old)).cloned().collect();
+            leader.cluster.set_alerts(Self::NAME, unchanged).await?;
         }
         if !(before.is_empty() && firing.is_empty()) {
             leader.cluster.set_alerts(Self::NAME, firing).await?;

@@ -16,8 +16,6 @@ use verdict_monitoring::triggers::TriggerState;
 
 /// The beginning of the checkpoints' names. The model's name follows.
 pub(crate) const PREFIX: &str = "triggers/";
-/// The most columns that an alert names.
-const NAMED_MAX: usize = 8;
 
 /// Parses a checkpoint. An unreadable one must stay as it is, because it holds records.
 pub(crate) fn parse(bytes: &[u8]) -> Result<TriggerState, ClusterError> {
@@ -97,6 +95,25 @@ pub fn due_job(
     automatic_start(catalogue, jobs, definition, &causes.collect::<Vec<_>>(), now).ok()?
 }
 
+/// Returns the alerts about the newest inputs of a model.
+pub(crate) fn input_alerts(report: &ModelMonitoring, known: &[Alert]) -> Vec<Alert> {
+    let subject = format!("model/{}", report.model);
+
+    let mut alerts = Vec::new();
+    for condition in report.health.input_conditions() {
+        let before = known.iter().find(|it| it.name == condition.name && it.subject == subject);
+        let summary = condition.summary(before.map(|alert| alert.summary.as_str()));
+        alerts.extend(match summary {
+            Some(text) => {
+                Some(Alert::new(condition.name, subject.clone(), AlertSeverity::Warning, text))
+            }
+            // A silent node resolves nothing.
+            None => before.filter(|_| !report.coverage.missing_nodes.is_empty()).cloned(),
+        });
+    }
+    alerts
+}
+
 /// Returns the alerts of a model. They name columns but no values, because they leave the cluster.
 #[must_use]
 pub fn alerts(
@@ -114,28 +131,11 @@ pub fn alerts(
             .find(|loss| loss.exceeds(definition.loss, find(name).is_some()))
             .map(ToString::to_string)
     };
-    let list = |text: &str, names: Vec<&str>| {
-        let more = if names.len() > NAMED_MAX { " and more" } else { "" };
-        (!names.is_empty())
-            .then(|| format!("{text}: {}{more}", names[..names.len().min(NAMED_MAX)].join(", ")))
-    };
-    let mut columns: Vec<&str> = health
-        .quality
-        .iter()
-        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column })
-        .collect();
-    columns.dedup();
     let unreliable = health.pessimistic_accuracy.map(|accuracy| {
         format!("many rows are outside the reference: if the model guesses on them, the accuracy is {accuracy:.3}")
     });
     let record = retraining.records.last().filter(|_| retraining.recommended);
     let conditions = [
-        (
-            "drift",
-            Warning,
-            list("inputs drift", health.drifted.iter().map(String::as_str).collect()),
-        ),
-        ("data_quality", Warning, list("the quality of inputs has changed", columns)),
         ("performance_loss", Critical, loss("performance_loss", true)),
         ("estimated_loss", Warning, loss("estimated_loss", false)),
         ("estimate_unreliable", Warning, unreliable),
@@ -149,5 +149,5 @@ pub fn alerts(
         // A silent node resolves nothing.
         None => find(name).filter(|_| !report.coverage.missing_nodes.is_empty()),
     });
-    alerts.collect()
+    input_alerts(report, known).into_iter().chain(alerts).collect()
 }

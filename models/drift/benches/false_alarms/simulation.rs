@@ -3,7 +3,9 @@
 use verdict_config::model::{
     ColumnKind, ModelColumn, ModelManifest, ModelRow, ModelTask, ModelValue,
 };
-use verdict_drift::{Accumulator, Alarm, Profile, Reference, Severity, Thresholds, compare};
+use verdict_drift::{
+    Accumulator, LiveRow, Profile, RecentRows, Reference, Severity, Thresholds, compare,
+};
 use verdict_stats::random::SeededRandom;
 
 pub fn columns() -> Vec<ModelColumn> {
@@ -53,37 +55,43 @@ pub fn window(reference: &Reference, rows: &[ModelRow]) -> Accumulator {
     window
 }
 
+/// The level of a node's default settings: one false alarm a year, at a look every ten seconds.
+pub const LIVE: Thresholds = Thresholds { false_discovery_rate: 3.2e-7 };
+
 /// Counts of windows.
 #[derive(Debug, Default)]
 pub struct FalseAlarms {
     /// Significant if judged alone.
     pub single: u32,
-    /// The beginnings of warnings.
-    pub warnings: u32,
-    /// The beginnings of drift.
+    /// After which the alarm names drift. It judges every fourth window.
     pub drifts: u32,
-    /// With a serious finding of data quality.
+    /// With a serious finding of data quality, alone or in the alarm.
     pub quality: u32,
 }
 
 /// Runs `windows` windows against one reference for each seed. `sizes` are the rows of both.
-pub fn quiet(sizes: [usize; 2], interval: f64, seeds: u64, windows: u64) -> FalseAlarms {
-    let thresholds = Thresholds { windows_between_false_alarms: interval, ..Thresholds::default() };
+pub fn quiet(sizes: [usize; 2], seeds: u64, windows: u64) -> FalseAlarms {
     let mut counts = FalseAlarms::default();
     for seed in 0..seeds {
         let mut random = SeededRandom::new(seed, 1);
         let reference = reference(&columns(), &rows(&mut random, sizes[0]));
-        let (mut alarm, mut last) = (Alarm::default(), Severity::None);
-        for _ in 0..windows {
-            let window = window(&reference, &rows(&mut random, sizes[1]));
-            let mut report = compare(&reference, &window, &thresholds).unwrap();
+        let mut recent = RecentRows::default();
+        for number in 1..=windows {
+            let rows = rows(&mut random, sizes[1]);
+            for values in &rows {
+                recent.observe(&reference, &LiveRow { values, ..LiveRow::default() });
+            }
+            let window = window(&reference, &rows);
+            let report = compare(&reference, &window, &Thresholds::default()).unwrap();
+            // Neighbouring judgements share most of their rows.
+            let alarm =
+                number.is_multiple_of(4).then(|| recent.judge(&reference, &[&window], &LIVE));
+            let proven = alarm.flatten().map(|alarm| alarm.proven).unwrap_or_default();
+
+            let is_serious = report.quality.iter().any(|finding| finding.serious);
             counts.single += u32::from(report.severity > Severity::None);
-            counts.quality += u32::from(report.quality.iter().any(|finding| finding.serious));
-            alarm.update(&mut report, &thresholds);
-            counts.warnings += u32::from(last == Severity::None && report.severity > last);
-            counts.drifts +=
-                u32::from(report.severity == Severity::Drift && report.severity > last);
-            last = report.severity;
+            counts.drifts += u32::from(!proven.drifted.is_empty());
+            counts.quality += u32::from(is_serious || !proven.findings.is_empty());
         }
     }
     counts

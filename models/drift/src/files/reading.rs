@@ -118,6 +118,7 @@ pub fn column_findings(reader: &CellReader, [reference, current]: [&CsvText; 2])
             share: 1.0,
             serious: problem != Problem::ColumnNew,
             message,
+            examples: Vec::new(),
         })
     });
     findings.collect()

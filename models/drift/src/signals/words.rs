@@ -32,7 +32,7 @@ pub struct WordCounts {
     /// The texts that contain each word of the vocabulary.
     containing: Vec<u64>,
     /// The texts by their share of other words, in tenths.
-    unknown: [u64; 10],
+    pub unknown: [u64; 10],
 }
 
 fn lower_case(text: &str) -> String {
@@ -82,6 +82,11 @@ impl Words {
             }
         }
         counts.unknown[(10 * unknown / words.len().max(1)).min(9)] += 1;
+    }
+
+    /// Returns the share of a text's words that the vocabulary lacks, in tenths from 0 to 9.
+    pub fn unknown_tenths(&self, text: &str) -> usize {
+        self.count([text]).unknown.iter().position(|texts| *texts > 0).unwrap_or(0)
     }
 
     pub fn is_valid(&self) -> bool {

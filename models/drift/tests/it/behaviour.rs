@@ -14,7 +14,7 @@ pub fn rows(seed: u64, count: usize) -> Vec<ModelRow> {
     simulation::rows(&mut SeededRandom::new(seed, 0), count)
 }
 
-fn mapped(mut rows: Vec<ModelRow>, column: usize, map: impl Fn(f64) -> f64) -> Vec<ModelRow> {
+pub fn mapped(mut rows: Vec<ModelRow>, column: usize, map: impl Fn(f64) -> f64) -> Vec<ModelRow> {
     for row in &mut rows {
         if let Number(number) = &mut row[column] {
             *number = map(*number);
@@ -177,26 +177,14 @@ fn p_values_and_thresholds_hold_their_level_without_drift() {
 
 #[test]
 fn quiet_windows_keep_the_time_between_false_alarms() {
-    let counts = simulation::quiet([400, 200], 200.0, 40, 20);
-    assert!(counts.warnings <= 4 && counts.drifts <= counts.warnings, "{counts:?}");
-    assert!(counts.single > counts.warnings && counts.quality == 0, "{counts:?}");
+    let counts = simulation::quiet([400, 200], 40, 20);
+    assert!(counts.single > 0 && counts.drifts == 0 && counts.quality == 0, "{counts:?}");
 }
 
 #[test]
 fn windows_with_five_rows_in_a_decile_hold_the_level() {
-    let counts = simulation::quiet([5_000, 50], 720.0, 4, 250);
+    let counts = simulation::quiet([5_000, 50], 4, 250);
     assert!(counts.single <= 60, "{counts:?}");
-}
-
-#[test]
-fn an_alarm_needs_two_of_three_windows_and_ends_below_half_of_the_floor() {
-    let (reference, mut alarm) = (reference(&columns(), &rows(1, 8_000)), Alarm::default());
-    let severities = [1.0, 0.0, 0.0, 0.19, 0.19, 1.0, 0.19, 0.0, 0.0, 0.0].map(|shift| {
-        let mut report = live(&reference, &mapped(rows(2, 4_000), 0, |x| x + shift));
-        alarm.update(&mut report, &Thresholds::default());
-        named(&report, "x").severity as u8
-    });
-    assert_eq!(severities, [0, 0, 0, 0, 1, 2, 2, 1, 1, 0]);
 }
 
 #[test]
@@ -332,13 +320,11 @@ fn a_significant_but_tiny_change_is_no_warning() {
     let columns = &columns()[..1];
     let flags =
         |ones: usize| Vec::from_iter((0..50_000).map(|row| vec![Number(f64::from(row < ones))]));
-    let (before, thresholds) = (flags(25_000), Thresholds::default());
+    let before = flags(25_000);
     for (ones, severity) in [(25_800, Severity::None), (28_000, Severity::Warning)] {
         let reference = reference(columns, &before);
-        let (mut report, mut alarm) = (live(&reference, &flags(ones)), Alarm::default());
+        let report = live(&reference, &flags(ones));
         assert!(named(&report, "x").adjusted_p_value < Some(1e-4), "{report:?}");
-        assert_eq!(report.severity, severity);
-        (0..3).for_each(|_| alarm.update(&mut report, &thresholds));
         assert_eq!(report.severity, severity);
     }
 }

@@ -51,8 +51,7 @@ fn fill(reference: &Reference, rows: &[ModelRow]) -> Accumulator {
 }
 
 /// Checks that clients can read the report, which fails if a number is not finite.
-fn check(mut report: DriftReport) {
-    Alarm::default().update(&mut report, &Thresholds::default());
+fn check(report: DriftReport) {
     assert_eq!(DriftReport::deserialize(json!(report)).unwrap(), report);
     assert!(!html(&report, "").contains("NaN"));
 }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::TriggerKind;
-use verdict_drift::Finding;
+use verdict_drift::{Finding, InputProblems};
 
 /// The standard errors that prove a loss. The test repeats for months, hence so many.
 pub(crate) const ERRORS_MIN: f64 = 5.0;
@@ -14,10 +14,16 @@ pub(crate) const ERRORS_MIN: f64 = 5.0;
 /// The recent state of a model version. Alerts and triggers follow from it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ModelHealth {
-    /// The inputs that drift after the last closed window, by drift times importance.
+    /// The inputs that drift in the newest rows, by drift times importance.
     pub drifted: Vec<String>,
-    /// Serious findings of data quality in 2 of the last 3 closed windows.
+    /// The problems of the newest rows: serious findings of data quality, and new kinds of text.
     pub quality: Vec<Finding>,
+    /// The problems that keep an alert firing, although they would not begin it.
+    #[serde(skip)]
+    pub lingering: InputProblems,
+    /// The share of the newest rows with a new category or a number outside the reference's range.
+    #[serde(skip)]
+    pub outside_share: Option<f64>,
     /// Each measure that has a baseline and enough recent rows, whether it fell or not.
     pub losses: Vec<Loss>,
     /// The estimated accuracy if the model only guesses on rows outside its reference. It is present

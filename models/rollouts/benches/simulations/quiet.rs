@@ -10,7 +10,7 @@ use verdict_config::model::{
 };
 use verdict_config::settings::MonitoringSettings;
 use verdict_drift::stream::{Detector, Method};
-use verdict_drift::{Baseline, Profile, Reference, Severity};
+use verdict_drift::{Baseline, LiveRow, Profile, Reference, Severity};
 use verdict_monitoring::report::{ModelHealth, ModelMonitoring};
 use verdict_monitoring::triggers::{Situation, TriggerState};
 use verdict_monitoring::{
@@ -104,7 +104,8 @@ impl Monitor {
             &Label { weight: 1, score, target, delay_ms: None, cost: None, amount: None },
             &[],
         );
-        self.model.observe(series, request.row, None);
+        let row = LiveRow { at: now, values: &request.row, ..LiveRow::default() };
+        self.model.observe(&mut self.windows, &"payment".into(), row);
     }
 
     fn report(&mut self, now: TimestampMs) -> ModelMonitoring {

@@ -122,7 +122,7 @@ fn show(page: Page, output: &Output) {
     for mut table in page.tables {
         for cell in table.rows.iter_mut().filter_map(|row| row.last_mut()) {
             match cell.as_str() {
-                "drift" => *cell = output.styled(BAD, cell),
+                "drift" | "broken" => *cell = output.styled(BAD, cell),
                 "warning" => *cell = output.styled(WARN, cell),
                 _ => {}
             }

@@ -4,6 +4,7 @@
 //! window-START.bin   one window
 //! usage.bin          the last uses of rules, flags and models
 //! ledger.bin         the predicted and the reported positive labels of models
+//! recent.bin         the counts of the newest rows of models
 //! running            exists from a start until a stop that has stored every use
 //! ```
 
@@ -18,13 +19,14 @@ use verdict_consensus::command::{decode_within, open, seal};
 use verdict_journal::files::{
     ensure_file, make_folder, numbered, read_if_present, replace_file, sync_folder,
 };
-use verdict_monitoring::{Usage, Window, Windows};
+use verdict_monitoring::{RecentInputs, Usage, Window, Windows};
 
 const MAGIC: [u8; 4] = *b"VDMO";
 const VERSION: u16 = 1;
 const BYTES_MAX: usize = 1 << 30;
 const USAGE: &str = "usage.bin";
 const LEDGER: &str = "ledger.bin";
+const RECENT: &str = "recent.bin";
 const RUNNING: &str = "running";
 
 type FileResult<T> = Result<T, Box<dyn std::error::Error>>;
@@ -34,6 +36,7 @@ type FileResult<T> = Result<T, Box<dyn std::error::Error>>;
 pub(super) struct Loaded {
     pub windows: BTreeMap<TimestampMs, Window>,
     pub usage: Usage,
+    pub recent: RecentInputs,
     pub unreadable: u64,
     pub has_crashed: bool,
 }
@@ -66,6 +69,7 @@ impl Loaded {
             self.usage = usage;
         }
         self.usage.ledger = self.read(folder, LEDGER)?.unwrap_or_default();
+        self.recent = self.read(folder, RECENT)?.unwrap_or_default();
         for start in numbered(folder, "window", ".bin")? {
             let start = TimestampMs(i64::try_from(start)?);
             let window = self.read(folder, &window_name(start))?;
@@ -102,6 +106,7 @@ pub(super) fn save(
     })?;
     write(folder, USAGE, usage)?;
     write(folder, LEDGER, &usage.ledger)?;
+    write(folder, RECENT, &windows.recent)?;
     if is_complete {
         sync_folder(folder)?;
         unless_absent(std::fs::remove_file(folder.join(RUNNING)))?;

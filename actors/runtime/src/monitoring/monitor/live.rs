@@ -49,6 +49,7 @@ impl LiveStore {
         let loaded = files::load(folder, settings.enabled, now);
         let mut store = Store::new(sources.node_id.into(), settings, sources.serving.state());
         store.windows = Windows::new(settings, loaded.windows);
+        store.windows.recent = loaded.recent;
         store.usage = loaded.usage;
 
         store.count_dropped("unreadable_files", loaded.unreadable, now);

@@ -5,6 +5,7 @@ use verdict_config::model::{ModelOutput, ModelRow, ModelScores, ModelTask};
 use verdict_decisions::decision::shown_probability;
 use verdict_decisions::score::SCORE_MAX;
 use verdict_decisions::{Decision, ModelInterface};
+use verdict_drift::LiveRow;
 use verdict_inference::TimedOutput;
 use verdict_monitoring::{
     DIRECT_CALLS, Dimension, FlagEvaluation, ModelKey, Name, Sample, Scale, Scored, Slice,
@@ -117,10 +118,10 @@ impl Store {
     fn add_calls(&mut self, observation: &Observation, weight: u32, slices: &[Slice]) {
         let Observation { decision, features, durations, .. } = observation;
         let window_ms = self.windows.window_ms();
-        let window = self.windows.at(observation.received_at);
+        let at = observation.received_at;
         for (position, call) in observation.models.iter().enumerate() {
             let key = key_of_call(call);
-            let Some(series) = window.model(&key, &decision.flow) else { continue };
+            let Some(series) = self.windows.at(at).model(&key, &decision.flow) else { continue };
             let (interface, row) = features.open_row(&call.content_hash).unzip();
             let output = call.result.as_ref().ok().map(ModelScores::from);
             let risk = risk_of(decision, &call.model);
@@ -133,11 +134,18 @@ impl Store {
             }
             series.add_sample(&sample);
             if let (Some(score), Some((Scale::Probability, _))) = (risk, sample.score) {
-                let scored = Scored { model: &key, at: observation.received_at, score };
+                let scored = Scored { model: &key, at, score };
                 self.usage.ledger.add_decision(scored, weight, window_ms);
             }
             if let Some((model, row)) = self.plans.model(&key).zip(row) {
-                model.observe(series, row, output.as_ref());
+                let row = LiveRow {
+                    at,
+                    decision: Some(&decision.decision_id),
+                    values: &row,
+                    output: output.as_ref(),
+                    embedding: None,
+                };
+                model.observe(&mut self.windows, &decision.flow, row);
             }
         }
     }
@@ -153,18 +161,15 @@ impl Store {
         let Some(series) = self.windows.at(at).model(key, &DIRECT_CALLS.into()) else { return };
         let (output, embedding) = match &timed.output {
             ModelOutput::Scores(output) => (Some(output), None),
-            ModelOutput::Embedding(embedding) => (None, Some(&embedding.values)),
+            ModelOutput::Embedding(embedding) => (None, Some(&embedding.values[..])),
         };
         let interface = self.plans.state.models.get(key.split().0).map(|model| &**model);
         let reading = output.and_then(|output| Reading::new(interface, &output.scores, None));
         let latency_us = u64::try_from((timed.queued + timed.computed).as_micros()).ok();
         series.add_sample(&sample_of(reading, latency_us, weight));
         if let Some(model) = self.plans.model(key) {
-            model.observe(series, row, output);
-            // The vector of a text reveals much of the text.
-            if let Some(embedding) = embedding.filter(|_| model.hidden.is_empty()) {
-                series.drift(&model.reference).observe_embedding(embedding);
-            }
+            let row = LiveRow { at, decision: None, values: &row, output, embedding };
+            model.observe(&mut self.windows, &DIRECT_CALLS.into(), row);
         }
     }
 }
