@@ -65,6 +65,9 @@ pub struct Case {
     /// Whether it is an audit: a random check of a confident answer, for which nobody waits.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit: bool,
+    /// The run of the rollout that waits for its `code`, because the challenger gives another class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout_run: Option<u64>,
     /// Whether a sanctions rule or the screening of a name is among the reasons of its decisions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sanctions_hit: bool,

@@ -153,7 +153,7 @@ pub use record::{
 };
 pub use repair::RepairSource;
 pub use repair_list::JournalPart;
-pub use rollout_sample::{ArmResult, RolloutSample};
+pub use rollout_sample::{ArmResult, ClassChange, RolloutSample, SampleMarks};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
 pub use space::{default_bytes_max, disk_space, room_to_resume, stored_bytes, trim_if_full};

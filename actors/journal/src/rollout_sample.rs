@@ -5,6 +5,13 @@ use verdict_config::definition::Outcome;
 
 use super::head::read_head;
 
+/// The byte of an unknown response that marks follow.
+const NO_RESPONSE: u8 = u8::MAX;
+const UNTIMED_BIT: u8 = 1;
+const CONTROL_ONLY_BIT: u8 = 2;
+/// The position of the two bits of a [`ClassChange`].
+const CHANGE_SHIFT: u8 = 2;
+
 /// The results of one request in a rollout. A request has at most one sample, and a test has none.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RolloutSample {
@@ -30,6 +37,50 @@ pub struct RolloutSample {
     /// which older programs neither write nor read.
     #[serde(skip)]
     pub response: Option<Outcome>,
+    /// The marks. They are one byte after the response, if any is set.
+    #[serde(skip)]
+    pub marks: SampleMarks,
+}
+
+/// The facts about a sample that its results do not show.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SampleMarks {
+    /// Whether the cache or a rule saved the work of a model, so that the latency does not count.
+    pub is_untimed: bool,
+    /// Whether the unit is in a canary step's control, and the challenger ran only for its class.
+    pub is_control_only: bool,
+    /// What the challenger made of a class that the champion gave without abstaining.
+    pub class_change: Option<ClassChange>,
+}
+
+/// The challenger's class, compared with the champion's. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClassChange {
+    /// The same class.
+    Kept = 1,
+    /// Another class of the champion, or none.
+    ToKnown = 2,
+    /// A class that the champion's models lack.
+    ToNew = 3,
+}
+
+impl SampleMarks {
+    fn to_byte(self) -> u8 {
+        let change = self.class_change.map_or(0, |change| change as u8);
+        (u8::from(self.is_untimed) * UNTIMED_BIT)
+            | (u8::from(self.is_control_only) * CONTROL_ONLY_BIT)
+            | (change << CHANGE_SHIFT)
+    }
+
+    fn from_byte(byte: u8) -> Self {
+        let changes = [ClassChange::Kept, ClassChange::ToKnown, ClassChange::ToNew];
+        let number = (byte >> CHANGE_SHIFT) & 0b11;
+        Self {
+            is_untimed: byte & UNTIMED_BIT != 0,
+            is_control_only: byte & CONTROL_ONLY_BIT != 0,
+            class_change: changes.into_iter().find(|change| *change as u8 == number),
+        }
+    }
 }
 
 /// What one arm made of a request.
@@ -59,6 +110,16 @@ impl RolloutSample {
     pub(super) fn decode(payload: &[u8]) -> Result<Self, String> {
         let (sample, rest): (Self, _) = read_head(payload)?;
         let response = rest.first().and_then(|byte| Outcome::ALL.get(usize::from(*byte))).copied();
-        Ok(Self { response, ..sample })
+        let marks = SampleMarks::from_byte(rest.get(1).copied().unwrap_or(0));
+        Ok(Self { response, marks, ..sample })
+    }
+
+    /// Writes the bytes that follow the frame's head.
+    pub(super) fn encode_tail(&self, buffer: &mut Vec<u8>) {
+        let response = self.response.map(|outcome| outcome as u8);
+        match self.marks.to_byte() {
+            0 => buffer.extend(response),
+            marks => buffer.extend([response.unwrap_or(NO_RESPONSE), marks]),
+        }
     }
 }

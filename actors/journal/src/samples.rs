@@ -16,8 +16,7 @@ impl Journal {
     /// The errors of [`Self::append`].
     pub fn append_sample(&self, sample: &RolloutSample) -> Result<(), JournalError> {
         let events = NewEvents { received_ms: sample.at_ms, events: &[] };
-        let rest =
-            |buffer: &mut Vec<u8>| buffer.extend(sample.response.map(|outcome| outcome as u8));
+        let rest = |buffer: &mut Vec<u8>| sample.encode_tail(buffer);
         self.core()
             .write(KIND_SAMPLE, events, sample, rest, |index, at| index.push_sample(sample, at))
             .map(drop)

@@ -2,6 +2,7 @@
 
 pub(crate) mod aside;
 mod audits;
+mod differences;
 pub(crate) mod feeds;
 pub(crate) mod hits;
 mod lapses;
@@ -198,7 +199,8 @@ fn keys_of(case: &Case) -> Vec<Key> {
     if let Some(unit) = &case.unit_hash {
         let first_ms = decisions.iter().map(|id| id.at().0).min().unwrap_or_default();
         keys.push(key(Index::Unit, unit, first_ms));
-        let is_joinable = case.state == CaseState::Open && !case.audit;
+        let is_joinable =
+            case.state == CaseState::Open && !case.audit && case.rollout_run.is_none();
         keys.extend(is_joinable.then(|| key(Index::Joinable, &format!("{flow}/{unit}"), 0)));
     }
     keys.extend(
@@ -212,7 +214,7 @@ fn keys_of(case: &Case) -> Vec<Key> {
     if case.audit {
         keys.push(key(Index::Audit, flow, case.opened_at.0));
         keys.extend(case.sequence.is_none().then(|| key(Index::AuditWaiting, flow, 0)));
-    } else if case.sampled && case.reopened.is_none() {
+    } else if case.sampled && case.rollout_run.is_none() && case.reopened.is_none() {
         let index = case.sequence.map_or(Index::SampleWaiting, |_| Index::SampleResolved);
         keys.push(key(index, flow, 0));
     }

@@ -10,6 +10,7 @@
 pub(crate) mod accuracy;
 mod context;
 pub(crate) mod delivery;
+pub(crate) mod differences;
 mod entries;
 pub(crate) mod events;
 pub(crate) mod intake;

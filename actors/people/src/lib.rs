@@ -25,6 +25,7 @@ pub const TABLES: Tables<People> = Tables {
     duties: &[
         leading::<cases::intake::KeepCases>(),
         leading::<cases::accuracy::ChooseThresholds>().lasting_hours(1),
+        leading::<cases::differences::OpenDifferences>(),
         leading::<cases::upkeep::TidyCases>(),
         leading::<cases::delivery::DeliverResolutions>().endless(),
         leading::<cases::screening::monitoring::MonitorUnits>().lasting_hours(1),

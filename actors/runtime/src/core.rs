@@ -32,6 +32,7 @@ use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
 use crate::rollouts::shadow_queue::ShadowQueue;
 use crate::rollouts::tallies::Tallies;
+use crate::rollouts::wanted_reviews::WantedReviews;
 use crate::serving::{ServedFlow, Serving, ServingState};
 use crate::stale_check::StaleCheck;
 use crate::windows::filling::Filling;
@@ -100,6 +101,7 @@ pub(crate) struct SharedCore {
     pub inference: Inference,
     pub exact: Arc<crate::windows::exact::ExactWindows>,
     pub tallies: Tallies,
+    pub wanted_reviews: WantedReviews,
     pub window_peers: Arc<WindowPeers>,
     pub filling: Arc<Filling>,
     pub valkey: Option<Arc<crate::windows::valkey::Valkey>>,

@@ -3,3 +3,4 @@
 pub(crate) mod copy_progress;
 pub(crate) mod shadow_queue;
 pub mod tallies;
+pub(crate) mod wanted_reviews;

@@ -331,6 +331,7 @@ impl Runtime {
             subscribers: Subscribers::default(),
             spawner,
             tallies: crate::rollouts::tallies::Tallies::default(),
+            wanted_reviews: crate::rollouts::wanted_reviews::WantedReviews::default(),
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
             root,

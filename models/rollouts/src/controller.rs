@@ -11,6 +11,7 @@ use verdict_config::definition::{
 };
 use verdict_config::time::{DAY_MS, DurationMs, HOUR_MS};
 
+use crate::differences::Differences;
 use crate::evidence::{Evidence, needs_labels};
 use crate::guardrails::Assessment;
 use crate::pace;
@@ -52,7 +53,8 @@ pub fn step(rollout: &Rollout, evidence: &Evidence, now: TimestampMs) -> StepVer
         assessment.findings.retain(watch::outlasts_watch_for);
     }
 
-    let round = Round { rollout, evidence, now, step: current, is_last, assessment };
+    let differences = Differences::find(&assessment.counts);
+    let round = Round { rollout, evidence, now, step: current, is_last, assessment, differences };
     if evidence.successors > 0 {
         return round.watch_replaced_version();
     }
@@ -73,6 +75,8 @@ struct Round<'a> {
     step: &'a RolloutStep,
     is_last: bool,
     assessment: Assessment,
+    /// The changed classes, if there are many.
+    differences: Option<Differences>,
 }
 
 impl Round<'_> {
@@ -198,8 +202,9 @@ impl Round<'_> {
         }
         let [canary, control] =
             self.assessment.counts.decisions.each_ref().map(|arm| arm.total().count);
-        let reason =
+        let mut reason =
             format!("no harm found in {canary} decisions, against {control} of the control");
+        reason.extend(self.differences.iter().map(|differences| format!("; {differences}")));
         let strongest = self.assessment.strongest().cloned().map(Box::new);
         self.cause(reason, Test::Passed { samples_min, strongest })
     }

@@ -3,6 +3,7 @@
 //! A node turns each decision of a rollout into a [`Sample`] and counts it in a [`Tally`]. The leader
 //! joins the tallies and all other facts in one [`Evidence`].
 
+mod classes;
 mod latency;
 mod sample;
 mod tally;
@@ -11,9 +12,12 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::time::DurationMs;
 
+pub(crate) use classes::ClassChanges;
+pub use classes::{Comparison, Difference, RightSide};
 pub(crate) use latency::bucket_end_us;
+pub(crate) use sample::reads_class_labels;
 pub use sample::{Action, Arm, Sample, needs_labels, scale};
-pub use tally::{Counts, GROUPS, Groups, SEGMENTS_MAX, Sum, Tally};
+pub use tally::{Counts, GROUPS, Groups, LabelWeights, SEGMENTS_MAX, Sum, Tally};
 
 /// All facts about one rollout at one time. The default has no facts, so it never advances.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -34,6 +38,8 @@ pub struct Evidence {
     pub experiment: Option<ExperimentEvidence>,
     /// The time after a decision at which its label is mature.
     pub label_delay: DurationMs,
+    /// The queue in which the flow's decisions open cases.
+    pub queue: Option<String>,
     /// The cluster's limits on automatic actions.
     pub limits: Limits,
     /// [`crate::StepVerdict::clears_suspicion`] of the previous verdict. A new leader passes `false`.

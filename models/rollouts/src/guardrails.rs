@@ -68,7 +68,7 @@ impl Assessment {
                     .add(group, Sum { count: count.saturating_neg(), sum: sum.saturating_neg() });
             }
         }
-        finding.claim.test(&outside).log_e >= finding.threshold
+        finding.subject.test(&finding.claim, &outside).log_e >= finding.threshold
     }
 
     /// Returns the proof that one arm has more decisions than the assignment explains.
@@ -86,7 +86,7 @@ impl Assessment {
         for (position, guardrail) in applicable(rollout) {
             let Some(margin) = guardrail.margin else { continue };
             for side in harmful_sides(guardrail) {
-                let subject = Subject::mean(position, guardrail);
+                let subject = Subject::mean(position, guardrail, &self.counts);
                 let claim = mean_claim(guardrail, side.opposite(), side.sign() * margin);
                 let alpha = rollout.definition.alpha;
                 findings.push(Finding::new(subject, &Scope::All, claim, alpha, &self.counts));
@@ -149,7 +149,7 @@ fn test_scope(rollout: &Rollout, counts: &Counts, scope: &Scope, alpha: f64) -> 
             _ => harmful_sides(guardrail)
                 .iter()
                 .map(|side| mean_claim(guardrail, *side, side.sign() * tolerance))
-                .map(|claim| (Subject::mean(position, guardrail), claim))
+                .map(|claim| (Subject::mean(position, guardrail, counts), claim))
                 .collect(),
         };
         let alpha = alpha / tests.len() as f64;

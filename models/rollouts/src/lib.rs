@@ -7,6 +7,7 @@
 //! The crate is pure, so the leader, the simulations and the model checker run the same code.
 
 mod controller;
+mod differences;
 pub mod evidence;
 mod guardrails;
 pub mod pace;
@@ -17,6 +18,7 @@ pub mod sequential;
 mod verdict;
 
 pub use controller::{find_late_harm, step};
+pub use differences::wanted_reviews;
 pub use guardrails::{Finding, Scope, Subject, findings};
 pub use reviews::{ReviewLoad, review_load};
 pub use rollout::Rollout;

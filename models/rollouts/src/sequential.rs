@@ -81,7 +81,11 @@ impl Claim {
     /// Tests the claim on the groups of canary and control.
     #[must_use]
     pub fn test(&self, arms: &[Groups; 2]) -> Statistic {
-        let weights = weights(arms);
+        self.test_weighted(arms, &weights(arms))
+    }
+
+    /// Tests the claim with these weights of the groups.
+    pub(crate) fn test_weighted(&self, arms: &[Groups; 2], weights: &[f64; GROUPS]) -> Statistic {
         let weighted = |arm: usize, group: usize| {
             let (sum, weight) = (arms[arm].get(group), weights[group]);
             (weight * sum.count.max(0) as f64, weight * sum.sum as f64 / self.scale)

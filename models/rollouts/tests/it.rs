@@ -13,6 +13,8 @@ mod traffic;
 
 #[path = "it/advances.rs"]
 mod advances;
+#[path = "it/classes.rs"]
+mod classes;
 #[path = "it/fraud.rs"]
 mod fraud;
 #[path = "it/model_check.rs"]

@@ -5,7 +5,7 @@ use verdict_decisions::{BriefDecision, RequestRejected, Session, TestScorer};
 use verdict_experiments::event::UnitId;
 use verdict_history::backtest::RecordedWindows;
 use verdict_history::{PastDecision, Timeline};
-use verdict_journal::{ArmResult, RolloutSample};
+use verdict_journal::{ArmResult, RolloutSample, SampleMarks};
 
 use crate::UNIT_KEY;
 use crate::cluster::{Serving, Trial, Version};
@@ -129,6 +129,7 @@ impl Request<'_> {
             canary: None,
             control: None,
             response: None,
+            marks: SampleMarks::default(),
         };
         (if is_masked { RolloutArm::Rest } else { arm }, sample)
     }

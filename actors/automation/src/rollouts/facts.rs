@@ -8,10 +8,11 @@ use verdict_actors::Handle;
 use verdict_actors::placement::{Placement, Progress, ReadinessQuorum, regions_of_flow};
 use verdict_actors::suites::{SuiteGate, gate};
 use verdict_compiler::rollouts::health::OverlayStatus;
-use verdict_config::TimestampMs;
 use verdict_config::definition::{
-    RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
+    FlowDefinition, RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState,
+    allows_region,
 };
+use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::learning::{is_paused, read_job};
 use verdict_consensus::rollouts::{
     Rollout, count_successors, label_delay, obsolete, read_automation,
@@ -19,7 +20,7 @@ use verdict_consensus::rollouts::{
 use verdict_consensus::{Catalogue, Log};
 use verdict_rollouts::evidence::{Check, Evidence, ExperimentEvidence, Limits};
 use verdict_rollouts::{
-    ReviewLoad, StepVerdict, Wait, WaitKind, find_late_harm, review_load, step,
+    ReviewLoad, StepVerdict, Wait, WaitKind, find_late_harm, review_load, step, wanted_reviews,
 };
 use verdict_supervision::clock;
 
@@ -55,6 +56,8 @@ pub(crate) struct Judgement {
     /// Whether the challenger has a model, and no suite tests it.
     pub lacks_suite: bool,
     pub reviews: ReviewLoad,
+    /// The decisions with changed classes that reviewers must classify.
+    pub wanted_reviews: Vec<u128>,
     pub now: TimestampMs,
 }
 
@@ -82,9 +85,16 @@ pub fn catalogue_evidence(
         obsolete: obsolete(catalogue, definition, state),
         successors: count_successors(catalogue, state),
         label_delay: label_delay(catalogue, definition),
+        queue: find_queue(catalogue, definition),
         limits,
         ..Evidence::default()
     }
+}
+
+fn find_queue(catalogue: &Catalogue, definition: &RolloutDefinition) -> Option<String> {
+    let object = catalogue.find(ObjectKind::Flow, definition.flow.as_deref()?)?;
+    let flow: FlowDefinition = object.parse().ok()?;
+    flow.queue().map(str::to_owned)
 }
 
 impl LiveRun {
@@ -146,7 +156,17 @@ impl LiveRun {
         let frozen_harm = self.find_frozen_harm(&evidence, now);
         let reviews = review_load(&self.view(), &evidence);
         let late_harm = find_late_harm(&self.view(), &evidence);
-        Judgement { evidence, verdict, frozen_harm, late_harm, lacks_suite, reviews, now }
+        let wanted_reviews = wanted_reviews(&self.view(), &evidence);
+        Judgement {
+            evidence,
+            verdict,
+            frozen_harm,
+            late_harm,
+            lacks_suite,
+            reviews,
+            wanted_reviews,
+            now,
+        }
     }
 
     pub fn has_model(&self) -> bool {

@@ -351,7 +351,9 @@ fn outcomes_of(case: &Case) -> Vec<NewOutcomeInput> {
         Some(NewOutcomeInput { id, value, metric: CODE_OUTCOME.to_owned(), ..outcome(decision) })
     };
     let labelled = case.decisions.iter().filter(|_| review.label != ReviewLabel::Unknown);
-    let sampled = case.decisions.iter().filter(|_| case.sampled && review.code.is_some());
+    // A rollout's differences are no random sample of all answers.
+    let is_random = case.sampled && case.rollout_run.is_none();
+    let sampled = case.decisions.iter().filter(|_| is_random && review.code.is_some());
     let mark = |decision: &String| NewOutcomeInput {
         id: format!("sampled-{}-{decision}", case.id),
         metric: SAMPLE_OUTCOME.to_owned(),

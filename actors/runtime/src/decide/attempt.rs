@@ -18,12 +18,22 @@ use crate::error::RuntimeError;
 pub(super) struct Attempt {
     pub decided: Result<(Box<CompletedDecision>, Features), RuntimeError>,
     pub result: ArmResult,
+    /// Whether the cache or a rule saved the work of a model, so that the time compares nothing.
+    pub is_untimed: bool,
 }
 
 impl Attempt {
     /// Returns the outcome that a client receives from this attempt.
     pub fn response(&self) -> Option<Outcome> {
         self.decided.as_ref().ok().map(|(decided, _)| decided.decision.outcome)
+    }
+
+    /// Returns whether the attempt gave a class without abstaining.
+    pub fn is_confident(&self) -> bool {
+        let has_answered = |(decided, _): &(Box<CompletedDecision>, Features)| {
+            decided.decision.abstained.is_empty()
+        };
+        self.result.class.is_some() && self.decided.as_ref().is_ok_and(has_answered)
     }
 
     pub const fn is_rejected(&self) -> bool {
@@ -52,7 +62,17 @@ impl Decision<'_> {
         let classified = decided.as_ref().ok().zip(class.as_ref());
         let other_class = classified.and_then(|((it, _), (name, _))| self.other_class(it, name));
         let result = ArmResult { latency_us, risk: self.risk, class, other_class, ..result };
-        Attempt { decided, result }
+        let is_untimed = !result.error && self.has_saved_work();
+        Attempt { decided, result, is_untimed }
+    }
+
+    /// Returns whether the cache served a model, or a rule classified in its place. Without the second
+    /// case, a champion with a warm cache would be measured by its rules alone.
+    fn has_saved_work(&self) -> bool {
+        let classify = self.served.flow.definition().classify.as_ref();
+        let is_classifier =
+            self.score.is_none() && classify.is_some_and(|classify| classify.model.is_some());
+        self.durations.calls.cache_hits() > 0 || (is_classifier && self.durations.models.is_none())
     }
 
     /// Returns [`ArmResult::other_class`].
@@ -105,6 +125,14 @@ pub(super) struct PendingSample<'a> {
 }
 
 impl PendingSample<'_> {
+    /// Notes the attempt of the sample's arm.
+    pub fn set_result(&mut self, attempt: &Attempt) {
+        self.result = Some(attempt.result.clone());
+        if let Some(sample) = &mut self.sample {
+            sample.marks.is_untimed = attempt.is_untimed;
+        }
+    }
+
     /// Notes the attempt that the client receives.
     pub fn set_response(&mut self, attempt: &Attempt) {
         if let Some(sample) = &mut self.sample {

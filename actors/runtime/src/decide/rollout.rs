@@ -8,6 +8,9 @@
 //! shadow    catalogue ──> record ──> queue ──> overlay ──> sample of both
 //! ```
 //!
+//! Without a shadow step, the control of a classifier takes the path of the shadow, so that the classes
+//! of both sides can be compared.
+//!
 //! A request on which the challenger cannot act is in `rest`. Each request has one record,
 //! which counts in the windows of both flows.
 
@@ -20,7 +23,7 @@ use verdict_config::flags::{EvaluationContext, RolloutArm};
 use verdict_decisions::decision::{CHALLENGER_PREFIX, Exposure, ExposureKind};
 use verdict_decisions::{DecideRequest, Session};
 use verdict_experiments::event::UnitId;
-use verdict_journal::{DecisionId, RequestGuard, RolloutSample};
+use verdict_journal::{DecisionId, RequestGuard, RolloutSample, SampleMarks};
 
 use super::Decision;
 use super::attempt::{Attempt, PendingSample, result_of};
@@ -55,6 +58,9 @@ pub(super) async fn decide<'a>(
     let mut this = RolloutRequest { own, rollout, id, origin, exposure: None, sample: None };
     match (this.assign(&request), rollout.splits()) {
         (RolloutArm::Canary, true) => this.decide_canary(request).await,
+        (RolloutArm::Control, true) if this.compares_in_control() => {
+            this.decide_with_shadow(request).await
+        }
         (RolloutArm::Control, true) => this.decide_control(request).await,
         (RolloutArm::Canary, false) => this.decide_with_shadow(request).await,
         _ => this.decide_unsampled(request, None).await,
@@ -105,6 +111,7 @@ impl<'a> RolloutRequest<'a> {
             canary: None,
             control: None,
             response: None,
+            marks: SampleMarks::default(),
         });
         assigned
     }
@@ -127,6 +134,18 @@ impl<'a> RolloutRequest<'a> {
             }
         }
         is_masked
+    }
+
+    /// Returns whether a request of the control also gets the challenger's class. A dropped shadow run
+    /// would take the control's sample with it, so the queue must have room.
+    fn compares_in_control(&self) -> bool {
+        let ServedRollout { definition, state, overlay, health, .. } = &**self.rollout;
+        self.own.served.flow.definition().classify.is_some()
+            && definition.compares_classes(state)
+            && definition.steps.first().is_some_and(|first| !first.shadow)
+            && overlay.get().is_some_and(|overlay| overlay.score.is_none())
+            && self.own.core.shadow.is_short()
+            && !health.breaker.lock().is_open()
     }
 
     fn observed(&self, arm: RolloutArm) -> ObservedArm {
@@ -155,7 +174,7 @@ impl<'a> RolloutRequest<'a> {
         let mut pending = self.begin_sample(RolloutArm::Control);
         let attempt = self.attempt_own(request).await;
         pending.sample.take_if(|_| attempt.is_rejected());
-        pending.result = Some(attempt.result.clone());
+        pending.set_result(&attempt);
         pending.set_response(&attempt);
         self.respond_own(attempt, None).await
     }
@@ -177,7 +196,7 @@ impl<'a> RolloutRequest<'a> {
         let session =
             begin(&mut challenger, self.id, request.clone(), self.exposure.clone(), origin).await;
         let first = challenger.attempt(session).await;
-        pending.result = Some(first.result.clone());
+        pending.set_result(&first);
         if !first.result.error {
             pending.set_response(&first);
             if counts {
@@ -247,10 +266,15 @@ impl<'a> RolloutRequest<'a> {
         let attempt = self.own.attempt(own).await;
         *result_of(&mut sample, arm) = Some(attempt.result.clone());
         sample.response = attempt.response();
+        sample.marks.is_untimed = attempt.is_untimed;
+        sample.marks.is_control_only = rollout.splits();
+        let compares_class = attempt.is_confident()
+            && !rollout.is_promoted()
+            && rollout.definition.compares_classes(&rollout.state);
         let response = self.respond_own(attempt, None).await;
         if is_valid {
             let (rollout, overlay) = (Arc::clone(rollout), Arc::clone(overlay));
-            core.shadow.push(ShadowRun { rollout, overlay, session, sample });
+            core.shadow.push(ShadowRun { rollout, overlay, session, sample, compares_class });
         }
         response
     }

@@ -7,6 +7,8 @@ use futures::StreamExt;
 use verdict_compiler::rollouts::health::Admission;
 use verdict_config::TimestampMs;
 use verdict_config::flags::RolloutArm;
+use verdict_decisions::CompiledFlow;
+use verdict_journal::{ArmResult, ClassChange};
 use verdict_supervision::supervisor::{ChildSpec, Gauge, RestartPolicy, TreeEntry};
 
 use super::attempt::{failed_result, result_of};
@@ -43,7 +45,8 @@ async fn work(queue: Arc<ShadowQueue>, core: Weak<RuntimeCore>, workers: usize) 
     .await;
 }
 
-async fn run(core: &RuntimeCore, ShadowRun { rollout, overlay, session, mut sample }: ShadowRun) {
+async fn run(core: &RuntimeCore, waiting: ShadowRun) {
+    let ShadowRun { rollout, overlay, session, mut sample, compares_class } = waiting;
     let is_live = core.serving.state().rollouts.live.iter().any(|it| it.state.run == sample.run);
     let served = rollout.flow().and_then(|flow| overlay.state.flows.get(flow));
     let Some(served) = served.filter(|_| is_live) else {
@@ -78,9 +81,31 @@ async fn run(core: &RuntimeCore, ShadowRun { rollout, overlay, session, mut samp
             rollout.health.breaker.lock().record_success(admission);
         }
     }
+    if let Some(champion) = sample.control.as_ref().filter(|_| compares_class && !result.error) {
+        sample.marks.class_change = compare_classes(core, &served.flow, champion, &result);
+    }
     *result_of(&mut sample, arm) = Some(result);
     core.write_sample(&rollout, &sample);
     metrics::counter!("verdict_shadow_runs_total", "result" => "completed").increment(1);
     // Most runs wait for nothing. Without a pause, a backlog would keep requests from this thread.
     tokio::task::yield_now().await;
+}
+
+/// Compares the class of the challenger's flow with the champion's.
+fn compare_classes(
+    core: &RuntimeCore,
+    flow: &CompiledFlow,
+    champion: &ArmResult,
+    challenger: &ArmResult,
+) -> Option<ClassChange> {
+    let (old, _) = champion.class.as_ref()?;
+    let Some((new, _)) = &challenger.class else { return Some(ClassChange::ToKnown) };
+    if flow.classes_agree(old, new) {
+        return Some(ClassChange::Kept);
+    }
+
+    let state = core.serving.state();
+    let is_new =
+        state.flows.get(flow.definition().flow.as_str())?.flow.lacks_class(new, &state.flags);
+    Some(if is_new { ClassChange::ToNew } else { ClassChange::ToKnown })
 }

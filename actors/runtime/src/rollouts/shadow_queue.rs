@@ -9,6 +9,7 @@ use verdict_journal::RolloutSample;
 use verdict_supervision::supervisor::Gauge;
 
 const PLACES: usize = 1_024;
+const SHORT_PLACES: usize = 16;
 /// The bytes of input that one place holds. A larger input takes several.
 const PLACE_BYTES: usize = 16 << 10;
 
@@ -20,6 +21,8 @@ pub(crate) struct ShadowRun {
     pub session: Option<Session>,
     /// The sample, with the result that the client received.
     pub sample: RolloutSample,
+    /// Whether that result has a confident class of the champion, to compare with the challenger's.
+    pub compares_class: bool,
 }
 
 pub(crate) struct ShadowQueue {
@@ -38,6 +41,11 @@ impl Default for ShadowQueue {
 impl ShadowQueue {
     pub fn is_full(&self) -> bool {
         self.places.available_permits() == 0
+    }
+
+    /// Returns whether so few runs wait that a further one ends soon.
+    pub fn is_short(&self) -> bool {
+        PLACES - self.places.available_permits() < SHORT_PLACES
     }
 
     /// Adds a run, or counts it as dropped.

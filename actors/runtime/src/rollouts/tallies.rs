@@ -8,6 +8,7 @@
 //! A tally is a function of the journal, a plan and a cursor. It depends on no clock, so a recount at
 //! the same cursor gives the same integers, whatever was written or changed later.
 
+mod classes;
 mod counter;
 mod inherited;
 mod plan;

@@ -4,6 +4,7 @@ use verdict_config::definition::{Measure, RollbackStrategy, RolloutPhase};
 use verdict_config::time::DurationMs;
 
 use super::Round;
+use crate::differences::ClassVerdict;
 use crate::evidence::{Check, Groups};
 use crate::guardrails::{Finding, Scope, Subject, merge};
 use crate::proof::Test;
@@ -32,7 +33,13 @@ impl Round<'_> {
             let whole = || self.withdraw(self.proven(finding), errors.is_some());
             return Some(self.withdraw_part(finding).unwrap_or_else(whole));
         }
-        self.experiment_harm().map(|cause| self.withdraw(cause, false))
+        let cause = self.class_harm().or_else(|| self.experiment_harm())?;
+        Some(self.withdraw(cause, false))
+    }
+
+    fn class_harm(&self) -> Option<Cause> {
+        let differences = self.differences.as_ref()?;
+        (differences.verdict == ClassVerdict::Harm).then(|| Cause::new(differences.to_string()))
     }
 
     pub(super) fn sample_ratio_mismatch(&self) -> Option<Finding> {

@@ -4,8 +4,9 @@ use verdict_config::definition::{Measure, RolloutMode, RolloutPhase};
 use verdict_config::time::DurationMs;
 
 use super::Round;
+use crate::differences::ClassVerdict;
 use crate::evidence::{Check, needs_labels};
-use crate::guardrails::{Subject, applicable};
+use crate::guardrails::{Scope, Subject, applicable};
 use crate::pace::Floor;
 use crate::verdict::{Wait, WaitKind};
 
@@ -60,11 +61,27 @@ impl Round<'_> {
             self.check_health(&mut waits);
             self.check_samples(&mut waits);
             self.check_measures(&mut waits);
+            waits.add(WaitKind::Labels, self.find_unchecked_classes());
             waits.add(WaitKind::Suspicion, self.find_blindness());
             waits.add(WaitKind::Labels, self.find_unexplained_stops());
             self.check_margins(&mut waits);
         }
         waits.0
+    }
+
+    fn find_unchecked_classes(&self) -> Option<String> {
+        let differences = self.differences.as_ref()?;
+        let queue = self.evidence.queue.as_deref();
+        (differences.verdict == ClassVerdict::Open).then(|| differences.describe_wait(queue))
+    }
+
+    /// Returns whether the comparison of classes stands in for the labels of a default guardrail.
+    /// Reviews and audits alone would never fill a step.
+    fn is_settled_by_classes(&self, measure: &Measure) -> bool {
+        let definition = self.rollout.definition;
+        self.assessment.counts.has_strata()
+            && definition.compares_classes(self.rollout.state)
+            && definition.leaves_default(measure)
     }
 
     pub(super) fn time_left(&self, name: &str, duration: DurationMs) -> Option<String> {
@@ -202,7 +219,11 @@ impl Round<'_> {
                 break;
             }
 
-            let subject = Subject::mean(position, guardrail);
+            if self.is_settled_by_classes(&guardrail.measure) {
+                continue;
+            }
+
+            let subject = Subject::mean(position, guardrail, &self.assessment.counts);
             let totals = self.assessment.counts.measure(position, None).map(|arm| arm.total());
             // A missing outcome counts as 0, and silence as a negative label. So a broken feed would
             // look like two equal arms.
@@ -228,6 +249,12 @@ impl Round<'_> {
             let has_enough_labels = kind == WaitKind::Labels && waits.0.len() == open;
             if self.is_last && has_enough_labels && self.assessment.counts.positives <= 0 {
                 waits.add(kind, format!("{name}: none is positive, so their source may be broken"));
+            }
+            if has_enough_labels
+                && subject.select(&self.assessment.counts, &Scope::All)[0].is_empty()
+            {
+                waits
+                    .add(kind, format!("{name}: they are no random sample, so resolve the audits"));
             }
         }
     }

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Measure;
+use verdict_labels::origin::{LabelOrigin, Stratum};
+
+use super::classes::Comparison;
 
 /// Outcomes count with at most this size, so that one report cannot fill a sum.
 const OUTCOME_MAX: f64 = 1e9;
@@ -47,6 +50,8 @@ pub struct Sample {
     pub nan: bool,
     /// The time of the decision.
     pub latency_us: u64,
+    /// Whether that time is left out, because the cache or a rule saved the model's work.
+    pub is_untimed: bool,
     /// The outcome.
     pub action: Action,
     /// Whether an [`Action::Review`] is a challenge, which needs no reviewer.
@@ -67,6 +72,12 @@ pub struct Sample {
     pub is_plain_negative: bool,
     /// Whether the decision has no label only because its payment was stopped.
     pub is_silent_stop: bool,
+    /// For a class whose label needs a weight: the way in which the decision gets its label.
+    pub stratum: Option<Stratum>,
+    /// The reason for which that label exists.
+    pub origin: Option<LabelOrigin>,
+    /// For the control: what the challenger makes of its confident class.
+    pub comparison: Option<Comparison>,
     /// The sums of the reported outcomes, by name.
     pub outcomes: Vec<(String, f64)>,
 }
@@ -167,6 +178,11 @@ pub const fn needs_labels(measure: &Measure) -> bool {
         measure,
         Measure::Brier | Measure::Misclassification | Measure::MissedRate | Measure::FalseAlarmRate
     )
+}
+
+/// Returns whether a measure compares a classifier's class with its label.
+pub(crate) const fn reads_class_labels(measure: &Measure) -> bool {
+    matches!(measure, Measure::Brier | Measure::Misclassification)
 }
 
 #[cfg(test)]

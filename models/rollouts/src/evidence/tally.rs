@@ -7,14 +7,28 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{Measure, RolloutGuardrail};
+use verdict_labels::accuracy::Strata;
+use verdict_labels::origin::{LabelOrigin, Stratum};
 
+use super::classes::ClassChanges;
 use super::latency::Latencies;
-use super::sample::{Action, Arm, Sample};
+use super::sample::{Action, Arm, Sample, reads_class_labels};
 
 /// The number of groups into which a hash divides the units.
 pub const GROUPS: usize = 256;
 /// The most segments that a sample can name.
 pub const SEGMENTS_MAX: u8 = 32;
+/// The kinds of class labels that have their own sums: in each stratum, sampled and chosen ones.
+const LABEL_KINDS: [(Stratum, LabelOrigin); 4] = [
+    (Stratum::Confident, LabelOrigin::Random),
+    (Stratum::Confident, LabelOrigin::Correction),
+    (Stratum::Unsure, LabelOrigin::Review),
+    (Stratum::Unsure, LabelOrigin::Correction),
+];
+
+/// The decisions that one class label stands for, for canary and control: a random and a chosen label
+/// of a confident answer, then a review and a chosen label of an unsure one.
+pub type LabelWeights = [[u32; 4]; 2];
 
 /// A number of decisions, and the sum of their values times the measure's [`super::scale`].
 #[derive(
@@ -138,12 +152,29 @@ pub struct Counts {
     #[serde(default)]
     pub(crate) positives: i64,
     pub(crate) latencies: [Latencies; 2],
-    /// By `cell_key`, because the keys of JSON cannot be pairs.
+    /// A classifier's decisions and labels, from which the weights of these labels follow.
+    #[serde(default)]
+    strata: [Strata; 2],
+    #[serde(default)]
+    pub(crate) classes: ClassChanges,
+    /// By `cell_key` and `kind_key`, because the keys of JSON cannot be pairs.
     measures: BTreeMap<u32, [Groups; 2]>,
 }
 
 fn cell_key(guardrail: u8, segment: Option<u8>) -> u32 {
     u32::from(guardrail) * 1_000 + segment.map_or(0, |segment| u32::from(segment) + 1)
+}
+
+/// Returns the key of the part of a cell that has one of the [`LABEL_KINDS`].
+const fn kind_key(cell: u32, kind: usize) -> u32 {
+    cell + (kind as u32 + 1) * 1_000_000
+}
+
+fn find_kind(sample: &Sample) -> Option<usize> {
+    let (stratum, origin) = sample.stratum.zip(sample.origin)?;
+    LABEL_KINDS.iter().position(|(own_stratum, own_origin)| {
+        *own_stratum == stratum && own_origin.is_representative() == origin.is_representative()
+    })
 }
 
 impl Counts {
@@ -152,6 +183,42 @@ impl Counts {
     #[must_use]
     pub fn measure(&self, guardrail: u8, segment: Option<u8>) -> [Groups; 2] {
         self.measures.get(&cell_key(guardrail, segment)).cloned().unwrap_or_default()
+    }
+
+    /// Returns whether the decisions are those of a classifier whose labels need weights.
+    pub(crate) fn has_strata(&self) -> bool {
+        self.strata != <[Strata; 2]>::default()
+    }
+
+    /// Returns the weights of a classifier's labels. They are 0 while an arm's accuracy is unknown.
+    pub(crate) fn label_weights(&self) -> LabelWeights {
+        if self.strata.iter().any(|strata| strata.accuracy().is_none()) {
+            return LabelWeights::default();
+        }
+        self.strata.map(|strata| {
+            LABEL_KINDS.map(|(stratum, origin)| strata.weight(stratum, origin) as u32)
+        })
+    }
+
+    /// Returns the sums of [`Self::measure`], with each class label times its weight.
+    pub(crate) fn weighted(
+        &self,
+        guardrail: u8,
+        segment: Option<u8>,
+        weights: &LabelWeights,
+    ) -> [Groups; 2] {
+        let cell = cell_key(guardrail, segment);
+        [0, 1].map(|arm| {
+            let mut total = Groups::default();
+            for (kind, weight) in weights[arm].map(i64::from).into_iter().enumerate() {
+                let Some(arms) = self.measures.get(&kind_key(cell, kind)) else { continue };
+                for (group, labels) in arms[arm].iter() {
+                    let count = labels.count.saturating_mul(weight);
+                    total.add(group, Sum { count, sum: labels.sum.saturating_mul(weight) });
+                }
+            }
+            total
+        })
     }
 
     /// Returns a number for each arm as a share of that arm's decisions.
@@ -170,7 +237,9 @@ impl Counts {
     pub fn merge(&mut self, other: &Self) {
         self.disagreements = self.disagreements.plus(other.disagreements);
         self.positives = self.positives.saturating_add(other.positives);
+        self.classes.merge(&other.classes);
         for arm in 0..2 {
+            self.strata[arm].merge(&other.strata[arm]);
             self.declines[arm] = self.declines[arm].saturating_add(other.declines[arm]);
             self.reviews[arm] = self.reviews[arm].saturating_add(other.reviews[arm]);
             self.challenges[arm] = self.challenges[arm].saturating_add(other.challenges[arm]);
@@ -197,15 +266,24 @@ impl Counts {
             let sum = count * i64::from(disagrees);
             self.disagreements = self.disagreements.plus(Sum { count, sum });
         }
-        if guardrails.iter().any(|guardrail| guardrail.measure == Measure::Latency) {
+        if let Some(comparison) = sample.comparison {
+            self.classes.add(comparison, group, count);
+        }
+        self.add_to_strata(sample, count);
+
+        let guards_latency =
+            guardrails.iter().any(|guardrail| guardrail.measure == Measure::Latency);
+        if guards_latency && !sample.is_untimed {
             self.latencies[arm].add(sample.latency_us, group, count);
         }
         let segments_end = SEGMENTS_MAX - sample.segments.leading_zeros() as u8;
         for (position, guardrail) in (0..=u8::MAX).zip(guardrails) {
             let Some(value) = sample.value(&guardrail.measure) else { continue };
             let segments = (0..segments_end).filter(|bit| (sample.segments >> bit) & 1 == 1);
-            for segment in segments.map(Some).chain([None]) {
-                let key = cell_key(position, segment);
+            let cells = segments.map(Some).chain([None]).map(|segment| cell_key(position, segment));
+            let kind = find_kind(sample).filter(|_| reads_class_labels(&guardrail.measure));
+            let with_kind = |cell| kind.map(|kind| kind_key(cell, kind)).into_iter().chain([cell]);
+            for key in cells.flat_map(with_kind) {
                 let arms = self.measures.entry(key).or_default();
                 arms[arm].add(group, Sum { count, sum: value * count });
                 if arms.iter().all(Groups::is_empty) {
@@ -214,12 +292,25 @@ impl Counts {
             }
         }
     }
+
+    fn add_to_strata(&mut self, sample: &Sample, count: i64) {
+        let Some(stratum) = sample.stratum else { return };
+        let strata = &mut self.strata[sample.arm as usize];
+
+        let counts = &mut strata.0[stratum as usize];
+        counts.decisions = counts.decisions.saturating_add_signed(count);
+        if sample.is_young {
+            counts.immature = counts.immature.saturating_add_signed(count);
+        } else if let Some(origin) = sample.origin {
+            strata.add_label(stratum, origin, sample.label, count);
+        }
+    }
 }
 
 /// The sums of one run by epoch.
 ///
 /// An epoch takes 8 KiB for each guardrail in each segment, and 8 KiB for each of at most 64 buckets
-/// of latency. The number of decisions does not matter.
+/// of latency. A classifier's labels take five times that. The number of decisions does not matter.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Tally {
     epochs: BTreeMap<u32, Counts>,
@@ -253,6 +344,7 @@ impl Tally {
         self.epochs.values().all(|counts| {
             let buckets = counts.latencies.iter().flat_map(Latencies::buckets).map(|one| one.1);
             let all = counts.measures.values().flatten().chain(&counts.decisions).chain(buckets);
+            let all = all.chain([&counts.classes.confident]);
             all.flat_map(Groups::iter).all(|(_, sum)| sum.count >= 0)
         })
     }

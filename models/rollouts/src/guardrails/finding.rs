@@ -5,7 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{Measure, RolloutGuardrail};
 
-use crate::evidence::{Counts, Groups, NodeEvidence, Sum};
+use crate::evidence::{
+    Counts, GROUPS, Groups, LabelWeights, NodeEvidence, Sum, reads_class_labels,
+};
 use crate::sequential::{Claim, Statistic};
 
 /// The decisions that a test reads.
@@ -60,6 +62,10 @@ pub enum Subject {
         guardrail: u8,
         /// Its measure.
         measure: Measure,
+        /// For a classifier: the decisions that one label stands for, in canary and control. The four
+        /// are a random and a chosen label of a confident answer, then those of an unsure one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        weights: Option<LabelWeights>,
     },
     /// 1 for a canary's decision above `limit_us`, and for a control's above `control_us`.
     Latency {
@@ -77,23 +83,42 @@ pub enum Subject {
 }
 
 impl Subject {
-    pub(crate) fn mean(position: u8, guardrail: &RolloutGuardrail) -> Self {
-        Self::Mean { guardrail: position, measure: guardrail.measure.clone() }
+    pub(crate) fn mean(position: u8, guardrail: &RolloutGuardrail, counts: &Counts) -> Self {
+        let is_weighted = counts.has_strata() && reads_class_labels(&guardrail.measure);
+        let weights = is_weighted.then(|| counts.label_weights());
+        Self::Mean { guardrail: position, measure: guardrail.measure.clone(), weights }
+    }
+
+    /// Tests a claim on the groups of this subject.
+    pub(crate) fn test(&self, claim: &Claim, arms: &[Groups; 2]) -> Statistic {
+        match self {
+            // An audit makes its group large, and the limit for busy groups would undo its weight.
+            Self::Mean { weights: Some(weights), .. }
+                if weights.as_flattened().iter().any(|weight| *weight > 1) =>
+            {
+                claim.test_weighted(arms, &[1.0; GROUPS])
+            }
+            _ => claim.test(arms),
+        }
     }
 
     /// Returns the groups of canary and control from the counts of the scope's nodes.
     pub(crate) fn select(&self, counts: &Counts, scope: &Scope) -> [Groups; 2] {
-        match (self, scope) {
-            (Self::Mean { guardrail, .. }, Scope::Segment { position, .. }) => {
-                counts.measure(*guardrail, Some(*position))
+        let segment = match scope {
+            Scope::Segment { position, .. } => Some(*position),
+            Scope::All | Scope::Voters | Scope::Region(_) => None,
+        };
+        match self {
+            Self::Mean { guardrail, weights: Some(weights), .. } => {
+                counts.weighted(*guardrail, segment, weights)
             }
-            (Self::Mean { guardrail, .. }, _) => counts.measure(*guardrail, None),
-            (Self::Latency { control_us, limit_us, .. }, _) => {
+            Self::Mean { guardrail, .. } => counts.measure(*guardrail, segment),
+            Self::Latency { control_us, limit_us, .. } => {
                 let [canary, control] = &counts.latencies;
                 [canary.slower_than(*limit_us), control.slower_than(*control_us)]
             }
-            (Self::Nan, _) => counts.decisions.clone(),
-            (Self::SampleRatio, _) => {
+            Self::Nan => counts.decisions.clone(),
+            Self::SampleRatio => {
                 let mut arms: [Groups; 2] = Default::default();
                 for (arm, decisions) in counts.decisions.iter().enumerate() {
                     for (group, Sum { count, .. }) in decisions.iter() {
@@ -157,8 +182,9 @@ impl Finding {
     ) -> Self {
         let arms = subject.select(counts, scope);
         let [canary, control] = arms.each_ref().map(Groups::total);
-        let (scope, threshold, statistic) = (scope.clone(), -alpha.ln(), claim.test(&arms));
-        Self { subject, scope, claim, alpha, threshold, statistic, canary, control }
+        let threshold = -alpha.ln();
+        let statistic = subject.test(&claim, &arms);
+        Self { subject, scope: scope.clone(), claim, alpha, threshold, statistic, canary, control }
     }
 
     /// Returns the statistic as a share of the threshold. It is negative if the data oppose the claim.

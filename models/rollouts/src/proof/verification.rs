@@ -112,7 +112,7 @@ impl Verification {
         self.require(nodes == totals, "the sums by node do not add up to the totals");
         let by_group = groups.each_ref().map(Groups::total);
         self.require(by_group == totals, "the sums by group do not add up to the totals");
-        let (stated, computed) = (finding.statistic, finding.claim.test(groups));
+        let (stated, computed) = (finding.statistic, finding.subject.test(&finding.claim, groups));
         for (name, stated, computed) in [
             ("the canary's mean", stated.canary, computed.canary),
             ("the control's mean", stated.control, computed.control),

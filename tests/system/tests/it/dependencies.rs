@@ -23,7 +23,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("labels", "config stats"),
     ("learning", "config drift engines labels stats suites training"),
     ("monitoring", "config drift html labels stats"),
-    ("rollouts", "config stats"),
+    ("rollouts", "config stats labels"),
     ("rules", "config"),
     ("stats", ""),
     ("suites", "config stats"),

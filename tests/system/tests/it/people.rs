@@ -4,6 +4,8 @@
 mod accuracy;
 #[path = "people/cases.rs"]
 mod cases;
+#[path = "people/differences.rs"]
+mod differences;
 #[path = "people/drafts.rs"]
 mod drafts;
 #[path = "people/faults.rs"]

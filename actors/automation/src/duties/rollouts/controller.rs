@@ -185,6 +185,12 @@ impl Controller<'_> {
             return self.withdraw(withdrawal).await;
         }
         self.record_conditions(&judgement);
+
+        // Without a node's differences the sample would be another, and more cases would open.
+        if judgement.evidence.silent.is_empty() {
+            let rollouts = self.context.runtime.rollouts();
+            rollouts.want_reviews(self.run.state.run, judgement.wanted_reviews);
+        }
         Ok(())
     }
 

@@ -95,6 +95,17 @@ impl Rollouts<'_> {
             .await
     }
 
+    /// Asks this node's cases for reviews of a run's decisions, in place of those that it asked for.
+    pub fn want_reviews(self, run: u64, decisions: Vec<u128>) {
+        self.core.wanted_reviews.set(run, decisions);
+    }
+
+    /// Removes and returns the decisions that rollouts want reviewed, by run.
+    #[must_use]
+    pub fn take_wanted_reviews(self) -> BTreeMap<u64, Vec<u128>> {
+        self.core.wanted_reviews.take()
+    }
+
     /// Returns the names of the outcomes that decide the label of any flow.
     #[must_use]
     pub fn label_outcome_names(self) -> BTreeSet<TextHash> {

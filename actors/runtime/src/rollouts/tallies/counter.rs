@@ -130,7 +130,10 @@ impl Counter {
         end: Place,
         is_over: IsOver<'_>,
     ) -> Result<bool, JournalError> {
-        if self.measurer.label.is_none() && self.measurer.sums.is_empty() {
+        if self.measurer.label.is_none()
+            && self.measurer.sums.is_empty()
+            && !self.measurer.plan.classifies
+        {
             return Ok(true);
         }
         while self.progress.cursor.applied < end {
@@ -171,7 +174,8 @@ impl Counter {
         }
         let counted = start..cursor.corrected;
         places.retain(|place| {
-            counted.contains(place) && self.measurer.reads_outcomes(*place, cursor)
+            counted.contains(place)
+                && (self.measurer.plan.classifies || self.measurer.reads_outcomes(*place, cursor))
         });
         places.sort_unstable();
         places.dedup();

@@ -8,9 +8,15 @@ use verdict_config::definition::{
 use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::Catalogue;
 use verdict_experiments::label::Label;
-use verdict_journal::{DecisionId, Journal, JournalError, Place, RolloutSample, content_hash};
+use verdict_journal::{
+    ClassChange, DecisionId, Journal, JournalError, Place, PlacedOutcome, RolloutSample,
+    content_hash,
+};
+use verdict_labels::fate::SilenceMeans;
+use verdict_labels::origin::Stratum;
 use verdict_rollouts::evidence::{Sample, needs_labels};
 
+use super::classes::ClassFacts;
 use super::samples::{Maturity, samples_of};
 use crate::labels::{OutcomeReader, Outcomes, Standing, Subject};
 
@@ -28,6 +34,9 @@ pub(super) struct Plan {
     /// Whether labels count as they arrive. Plans of older programs keep their ids without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_young: bool,
+    /// Whether the flow classifies, so that labels get weights and reviewers' codes judge differences.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub classifies: bool,
 }
 
 fn parse<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Option<T> {
@@ -44,9 +53,13 @@ impl Plan {
         let definition: RolloutDefinition = parse(catalogue, ObjectKind::Rollout, key)?;
         let guardrails = definition.guardrails(state).into_owned();
         let counts_young = definition.judges_model(state);
-        let label = (definition.flow)
+        let flow = definition.flow.as_ref();
+        let flow = flow.and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, flow));
+        let classifies =
+            state.adds_guardrails && flow.as_ref().is_some_and(|flow| flow.classify.is_some());
+        let label = flow
             .filter(|_| guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure)))
-            .and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, &flow)?.label)
+            .and_then(|flow| flow.label)
             .and_then(|label| parse(catalogue, ObjectKind::Label, &label))
             // A new description must not start the count again.
             .map(|label| LabelDefinition {
@@ -56,7 +69,14 @@ impl Plan {
                 review_by: None,
                 ..label
             });
-        Some(Self { run: state.run, started_at: state.started_at, guardrails, label, counts_young })
+        Some(Self {
+            run: state.run,
+            started_at: state.started_at,
+            guardrails,
+            label,
+            counts_young,
+            classifies,
+        })
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -107,6 +127,8 @@ impl Cursor {
 pub(super) struct Measurer {
     pub plan: Plan,
     pub label: Option<Label>,
+    /// The label of a flow that has none: reviewers still give codes.
+    resolutions: Label,
     /// The outcomes whose sums guardrails read.
     pub sums: Vec<String>,
 }
@@ -121,7 +143,8 @@ impl Measurer {
                 sums.push(name.clone());
             }
         }
-        Self { label: plan.label.as_ref().map(Label::new), sums, plan }
+        let label = plan.label.as_ref().map(Label::new);
+        Self { label, resolutions: Label::of_resolutions(), sums, plan }
     }
 
     /// Returns whether outcomes can change the sample at a place.
@@ -144,7 +167,7 @@ impl Measurer {
         };
         let subject =
             Subject { id: DecisionId(stored.decision), at_ms: stored.at_ms, unit: stored.unit };
-        let is_read = self.reads_outcomes(place, cursor);
+        let is_read = self.reads_outcomes(place, cursor) || is_difference(&stored);
         let outcomes = if is_read { reader.read(subject)? } else { Some(Outcomes::default()) };
         Ok(Some(Joined { place, stored, outcomes }))
     }
@@ -159,12 +182,23 @@ impl Measurer {
         // still confirms the verdicts of that time.
         let outcome = stored.response.unwrap_or(Outcome::Approve);
         let standing = Standing { outcome, waiver: None, is_mature };
-        let reading = self.label.as_ref().zip(outcomes.as_ref()).map(|(label, outcomes)| {
-            outcomes.read(label, standing, &|outcome| outcome.place < end)
-        });
+        let counts = |outcome: &PlacedOutcome| outcome.place < end;
+        let labelled = self.label.as_ref().zip(outcomes.as_ref());
+        let reading = labelled.map(|(label, outcomes)| outcomes.read(label, standing, &counts));
 
         let maturity = Maturity { is_mature, counts_young: self.plan.counts_young };
         let mut samples = samples_of(stored, reading.as_ref(), maturity);
+        if self.plan.classifies {
+            // At another cursor, the same sample must have counted without outcomes that it did not read.
+            let is_read = self.reads_outcomes(*place, cursor) || is_difference(stored);
+            let outcomes = outcomes.as_ref().filter(|_| is_read);
+            self.read_class(outcomes, standing, &counts).apply(stored, &mut samples);
+        }
+        if stored.marks.is_control_only {
+            let [_, control] = samples;
+            let alone = |control: Sample| Sample { disagrees: None, other: None, ..control };
+            samples = [None, control.map(alone)];
+        }
 
         let sum = |name: &String| Some((name.clone(), outcomes.as_ref()?.sum(name, end)));
         for sample in samples.iter_mut().flatten() {
@@ -172,6 +206,26 @@ impl Measurer {
         }
         samples
     }
+
+    fn read_class(
+        &self,
+        outcomes: Option<&Outcomes>,
+        standing: Standing,
+        counts: &dyn Fn(&PlacedOutcome) -> bool,
+    ) -> ClassFacts {
+        let label = self.label.as_ref().unwrap_or(&self.resolutions);
+        ClassFacts {
+            label: outcomes.and_then(|outcomes| outcomes.class_label(label, standing, counts)),
+            is_reviewed: outcomes.is_some_and(|outcomes| outcomes.find_code(counts).is_some()),
+            stratum: Stratum::of(standing.outcome),
+            is_mature: standing.is_mature,
+            has_negative_silence: label.silence_means(true, true) == SilenceMeans::Good,
+        }
+    }
+}
+
+fn is_difference(stored: &RolloutSample) -> bool {
+    stored.marks.class_change.is_some_and(|change| change != ClassChange::Kept)
 }
 
 /// A stored sample with its outcomes.

@@ -46,6 +46,7 @@ pub fn samples_of(
             failed: result.error,
             nan: result.non_finite,
             latency_us: result.latency_us.into(),
+            is_untimed: stored.marks.is_untimed,
             action: action_of(result),
             is_challenge: result.outcome == Some(Outcome::Challenge),
             disagrees: other.map(|other| disagree(result, other)),
@@ -59,7 +60,7 @@ pub fn samples_of(
             }),
             is_plain_negative: truth.is_some_and(|truth| !truth.positive && truth.class.is_none()),
             is_silent_stop: reading.is_some_and(is_silent_stop),
-            outcomes: Vec::new(),
+            ..Sample::default()
         }
     };
 

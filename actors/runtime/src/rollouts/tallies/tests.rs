@@ -7,8 +7,11 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 use verdict_experiments::event::{OutcomeEvent, OutcomeValue, TextHash, UnitId};
 use verdict_journal::{
-    ArmResult, DecisionId, JournalOptions, NewOutcome, RolloutSample, UnitOutcome,
+    ArmResult, ClassChange, DecisionId, JournalOptions, NewOutcome, RolloutSample, SampleMarks,
+    UnitOutcome,
 };
+
+use verdict_rollouts::evidence::{Evidence, NodeEvidence};
 
 use super::*;
 
@@ -44,6 +47,7 @@ fn plan() -> Plan {
         guardrails: guardrails.into(),
         label,
         counts_young: false,
+        classifies: false,
     }
 }
 
@@ -85,6 +89,7 @@ impl Node {
             canary: Some(result),
             control: None,
             response,
+            marks: SampleMarks::default(),
         };
         self.journal.append_sample(&sample).unwrap();
     }
@@ -330,4 +335,60 @@ async fn a_watch_that_waits_for_labels_needs_no_rounds_and_few_checkpoints() {
     advance(true);
     let tally = count.lock().counter.progress.tally.counts(1..=1);
     assert_eq!(tally.measure(MISSED, None)[0].total().count, 1);
+}
+
+#[tokio::test]
+async fn codes_judge_changed_classes_in_a_flow_without_a_label() {
+    let mut node = Node::new();
+    let plan = Plan { guardrails: Vec::new(), label: None, classifies: true, ..plan() };
+    node.counter = LiveCount::open(&node.journal, plan).counter;
+
+    let result = |class: &str| ArmResult {
+        outcome: Some(Outcome::Approve),
+        class: Some((class.to_owned(), 0.9)),
+        ..ArmResult::default()
+    };
+    let marks = SampleMarks {
+        is_untimed: true,
+        is_control_only: true,
+        class_change: Some(ClassChange::ToKnown),
+    };
+    for group in 0..12 {
+        let at_ms = 100 + i64::from(group);
+        let sample = RolloutSample {
+            decision: id(at_ms).0,
+            at_ms,
+            run: RUN,
+            epoch: 1,
+            segments: 0,
+            group,
+            unit: None,
+            canary: Some(result("shop")),
+            control: Some(result("farm")),
+            response: None,
+            marks,
+        };
+        node.journal.append_sample(&sample).unwrap();
+        assert_eq!(node.journal.sample_of(id(at_ms)).unwrap().unwrap().1, sample);
+    }
+
+    let definition = serde_json::from_value(json!({ "rollout": "next" })).unwrap();
+    let state = RolloutState {
+        phase: verdict_config::definition::RolloutPhase::Canary,
+        epoch: 1,
+        ..RolloutState::default()
+    };
+    let rollout =
+        verdict_rollouts::Rollout { definition: &definition, guardrails: &[], state: &state };
+    let wanted = |node: &mut Node| {
+        node.count(200, MISSED);
+        let tally = node.counter.progress.tally.clone();
+        assert_eq!(tally.decisions(1), [0, 12], "the challenger has decided for nobody");
+        let nodes = vec![NodeEvidence { tally, ..NodeEvidence::default() }];
+        verdict_rollouts::wanted_reviews(&rollout, &Evidence { nodes, ..Evidence::default() })
+    };
+    assert_eq!(wanted(&mut node).len(), 12);
+
+    node.report(100, verdict_config::definition::CODE_OUTCOME, json!("farm")).await;
+    assert_eq!(wanted(&mut node), Vec::from_iter((101..112).map(|at_ms| id(at_ms).0)));
 }

@@ -82,6 +82,13 @@ impl RolloutDefinition {
         state.is_paced && self.has_defaults(state) && self.is_scored(state)
     }
 
+    /// Returns whether the steps of a run compare the classes of challenger and champion, if the flow
+    /// classifies.
+    #[must_use]
+    pub fn compares_classes(&self, state: &RolloutState) -> bool {
+        state.adds_guardrails && self.leaves_default(&Measure::Disagreement)
+    }
+
     fn has_defaults(&self, state: &RolloutState) -> bool {
         state.adds_guardrails || self.guardrails.is_empty()
     }
