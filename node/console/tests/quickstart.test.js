@@ -136,6 +136,14 @@ describe("on a flow from quickstart", () => {
       .getByRole("link")
       .click();
     await page.getByRole("heading", { name: "risk@1 serves" }).waitFor();
+    await page.getByRole("heading", { name: "Newest inputs" }).waitFor();
+
+    const { drift } = await api("/v1/models/risk/monitoring");
+    const tests = [...drift.features, ...drift.signals];
+    const healthy = tests.filter((it) => it.severity === "none" && it.p_value !== null && it.n_current >= 100);
+    assert.equal(await group(page, "Drift").locator(".badge").count(), tests.length);
+    assert.ok((await group(page, "Drift").locator(".badge.good").count()) <= healthy.length);
+
     await button(page, "Gross").click();
     await group(page, "Shares").waitFor();
     await check(page);

@@ -23,8 +23,9 @@ import {
   Stats,
   Time,
 } from "../ui/basics";
-import { Lines, Span } from "../ui/charts";
-import { capital, phrase } from "../wording";
+import { Lines, type Series } from "../ui/charts";
+import { capital } from "../wording";
+import { DataQuality, DriftByColumn, InputState, NewestInputs } from "./inputs";
 import { JobVerbs, Registry, Retrain } from "./registry";
 
 type Model = Api["ModelObject"];
@@ -207,32 +208,34 @@ const SPANS: [string, string][] = [
   [ALL_KEPT, "All that nodes keep"],
 ];
 
-function Shift({ feature: { name, bins } }: { feature: Api["FeatureDrift"] }): VNode {
-  const top = Math.max(...bins.flatMap((it) => [it.reference, it.current]));
-  const bar = (share: number, colour: string): VNode => (
-    <>
-      {percent(share)}
-      <Span from={0} to={share} axis={[0, top]} colour={colour} />
-    </>
-  );
-  return (
-    <Opens title={phrase(name)} look="link">
-      {(close) => (
-        <>
-          <Rows
-            name="Shares"
-            rows={bins}
-            columns={[
-              ["Values", (it) => it.label],
-              ["In the reference", (it) => bar(it.reference, "edge")],
-              ["Now", (it) => bar(it.current, "first")],
-            ]}
-          />
-          <button onClick={close}>Close</button>
-        </>
-      )}
-    </Opens>
-  );
+/** Returns the tile of a model's quality. A classifier has its accuracy with a range, or none. */
+function qualityTile({ accuracy, realised }: Api["ModelMonitoring"]): [string, string, string] {
+  if (!accuracy) {
+    const labels = plural(realised?.n ?? 0, "label");
+    const detail = `${labels}, also of earlier calls. Declined fraud has none, which lowers it`;
+    return ["Quality (AUC; 0.5 is chance)", precise(realised?.auc), detail];
+  }
+
+  const { range, labels } = accuracy;
+  if (!range) {
+    const advice = "Resolve the audits and the other cases of the flow's queue with a code";
+    return ["Accuracy", "unknown", `${plural(labels, "label")}, but no random sample. ${advice}`];
+  }
+  const detail = `${percent(range.low)} to ${percent(range.high)}, from ${plural(range.labels, "label")}`;
+  return ["Accuracy", percent(range.value), detail];
+}
+
+function performanceSeries({ accuracy, windows }: Api["ModelMonitoring"]): Series[] {
+  const meanScore = { name: "mean score", colour: "edge", values: windows.map((it) => it.scores?.mean) };
+  if (accuracy) {
+    const values = windows.map((it) => it.accuracy?.range?.value);
+    return [{ name: "accuracy", colour: "first", values }, meanScore];
+  }
+  return [
+    { name: "AUC", colour: "first", values: windows.map((it) => it.realised?.auc) },
+    { name: "average precision", colour: "second", values: windows.map((it) => it.realised?.average_precision) },
+    meanScore,
+  ];
 }
 
 function Monitoring({ name }: { name: string }): VNode {
@@ -243,64 +246,34 @@ function Monitoring({ name }: { name: string }): VNode {
   });
   return (
     <Data of={loaded}>
-      {(found) => {
-        const features = found.drift?.features.toSorted((left, right) => (right.psi ?? 0) - (left.psi ?? 0)) ?? [];
-        const series = [
-          { name: "AUC", colour: "first", values: found.windows.map((it) => it.realised?.auc) },
-          {
-            name: "average precision",
-            colour: "second",
-            values: found.windows.map((it) => it.realised?.average_precision),
-          },
-          { name: "mean score", colour: "edge", values: found.windows.map((it) => it.scores?.mean) },
-        ];
-        return (
-          <>
-            <Gaps of={found} />
-            <Notes
-              notes={last === ALL_KEPT ? found.notes.map((note) => capital(note.replace(LATE_START, ""))) : found.notes}
-            />
-            <Stats
-              items={[
-                ["Calls", count(found.requests), `${count(found.errors)} errors`],
-                ["Latency, p99", latency(found.latency_us?.p99)],
-                [
-                  "Quality (AUC; 0.5 is chance)",
-                  precise(found.realised?.auc),
-                  `${plural(found.realised?.n ?? 0, "label")}, also of earlier calls. Declined fraud has none, which lowers it`,
-                ],
-                ["Drifted columns", percent(found.drift?.drifted_share)],
-              ]}
-            />
-            <div class="columns">
-              <Card title="Performance over time">
-                <Lines
-                  name="Performance over time"
-                  labels={found.windows.map((it) => moment(it.from, "minute"))}
-                  series={series}
-                />
-              </Card>
-              <Card title="Drift by column">
-                <Rows
-                  name="Drift"
-                  keyOf={(it) => it.name}
-                  rows={features}
-                  empty="No drift is measured: the model has no reference profile, or no traffic."
-                  columns={[
-                    ["Column", (it) => <Shift feature={it} />],
-                    [
-                      "Distance",
-                      (it) => <Span from={0} to={it.psi ?? 0} axis={[0, Math.max(0.3, features[0]?.psi ?? 0)]} />,
-                    ],
-                    ["PSI", (it) => precise(it.psi), "number"],
-                    ["Drift", (it) => <Badge word={it.severity} />],
-                  ]}
-                />
-              </Card>
-            </div>
-          </>
-        );
-      }}
+      {(found) => (
+        <>
+          <Gaps of={found} />
+          <Notes
+            notes={last === ALL_KEPT ? found.notes.map((note) => capital(note.replace(LATE_START, ""))) : found.notes}
+          />
+          <Stats
+            items={[
+              ["Calls", count(found.requests), `${count(found.errors)} errors`],
+              ["Latency, p99", latency(found.latency_us?.p99)],
+              qualityTile(found),
+              ["Inputs now", <InputState of={found} />],
+            ]}
+          />
+          <NewestInputs of={found} />
+          <DataQuality of={found} />
+          <div class="columns">
+            <Card title="Performance over time">
+              <Lines
+                name="Performance over time"
+                labels={found.windows.map((it) => moment(it.from, "minute"))}
+                series={performanceSeries(found)}
+              />
+            </Card>
+            <DriftByColumn of={found} />
+          </div>
+        </>
+      )}
     </Data>
   );
 }

@@ -13,7 +13,7 @@ export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 const TONES: Record<Tone, string> = {
   good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved serving dismissed up",
   warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed in_review not_ready",
-  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue terminated refused confirmed down",
+  bad: "decline block positive failed rolled_back critical drift broken killed blocked worse rejected away outdated overdue terminated refused confirmed down",
   info: "challenge running canary shadow draft medium continue scheduled second_review challenger rolling_out",
   plain: "",
 };
