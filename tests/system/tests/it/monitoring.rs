@@ -4,6 +4,8 @@
 mod alerts;
 #[path = "monitoring/drift.rs"]
 mod drift;
+#[path = "monitoring/inputs.rs"]
+mod inputs;
 #[path = "monitoring/live.rs"]
 mod live;
 #[path = "monitoring/suites.rs"]

@@ -121,6 +121,10 @@ fn a_frozen_window_shows_drift_and_no_sensitive_value() {
             .collect()
     };
     assert_eq!(drifted("features"), json!([["amount", true], ["abroad", false]]));
+    assert_eq!(
+        json!([found["drift_alarm"], found["health"]["drifted"][0]]),
+        json!(["drift", "amount"])
+    );
     assert!(drifted("signals").as_array().unwrap().contains(&json!(["label", true])), "{found}");
     assert_eq!(
         json!([
