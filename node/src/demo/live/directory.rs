@@ -20,7 +20,7 @@ const MODEL: &str = "industry";
 /// The file that marks the first job as started.
 const MARK: &str = "generated-directory";
 /// The entries from which the job learns.
-const FIRST_ENTRIES: usize = 1_000;
+const FIRST_ENTRIES: usize = 1_500;
 /// Their sectors are reported in batches of this size.
 const BATCH_ENTRIES: usize = 100;
 
@@ -49,8 +49,10 @@ silence: unknown
 const LEARNING_TEXT: &str = "\
 learning: industry
 flow: trade_directory
+method: warm_start # the model knows far more trades than the directory has
 triggers: [] # without this line, new labels start further jobs
-# These steps take a minute. Every entry gets a label, so no reviewer has to judge the changed answers.
+gates: { calibration_max: 0.1 }
+# These steps take a minute. Without `rollout`, they take hours, and wait for reviews of the changed classes.
 rollout:
   other_flows: [merchant_onboarding]
   without_guardrails: [latency, disagreement]

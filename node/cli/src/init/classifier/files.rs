@@ -201,7 +201,6 @@ fn learning(Classifier { name, columns, .. }: &Classifier) -> String {
 # Nodes retrain the model when enough labels have arrived, and roll out each version that passes its gates.
 learning: {name}
 flow: {name}
-schedule: auto
 data: {data} # the first training set
 ",
         name = scalar(name),
