@@ -102,8 +102,12 @@ fn compare_series(series: &Series, counts: &SeriesCounts) -> Option<(FeatureDrif
         let current = Distribution::of_sketch(&counts.sketch);
         let both = profile.distribution.as_ref().zip(current.as_ref());
         quality.ranges = both.map(|(reference, current)| [reference.range(), current.range()]);
-        let lengths = both.filter(|_| series.role == FeatureKind::Text);
-        quality.shortening = lengths.and_then(|(before, now)| Shortening::find(before, now));
+        if series.role == FeatureKind::Text {
+            quality.shortening = match both {
+                Some((before, now)) => Shortening::find(before, now),
+                None => Shortening::of_bins(profile.bins()?, &counts.bins),
+            };
+        }
         features::of_numbers(profile.bins()?, &counts.bins, both, profile.sketched)
     };
     let (name, importance) = (series.name.clone(), profile.importance);

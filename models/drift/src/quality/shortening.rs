@@ -3,7 +3,10 @@
 //! A new kind of text may be a little shorter too. So a shortening is either a pile of texts at one
 //! length, as a cut leaves it, or a change of most texts.
 
+use verdict_stats::sketch::ReferenceBins;
+
 use crate::Distribution;
+use crate::error::total;
 use crate::measures::share;
 
 /// The least share of texts that pile up. A compressed reference shows smaller piles by itself.
@@ -29,6 +32,21 @@ impl Shortening {
         reference
             .joined(current)
             .any(|(_, before, now)| share(now, m) - share(before, n) >= SHIFT_MIN)
+    }
+
+    /// Compares counts in the bins of a reference that has no distribution. Bins show no pile.
+    pub fn of_bins(reference: &ReferenceBins, current: &[u64]) -> Option<Self> {
+        let (n, m) = (total(&reference.counts), total(current));
+        let rise = |[before, now]: [u64; 2]| share(now, m) - share(before, n);
+
+        let candidates = reference.edges.iter().enumerate().map(|(bin, edge)| {
+            let counts =
+                [&reference.counts[..], current].map(|all| total(all.iter().take(bin + 1)));
+            Self { characters: edge.ceil() - 1.0, is_cut: false, counts }
+        });
+        let largest =
+            candidates.max_by(|left, right| rise(left.counts).total_cmp(&rise(right.counts)));
+        largest.filter(|found| rise(found.counts) >= SHIFT_MIN)
     }
 
     /// Compares two distributions of lengths.

@@ -221,3 +221,18 @@ fn the_rows_are_bounded_and_those_of_another_reference_are_left_out() {
     let stored = RecentRows::deserialize(json!(cluster.nodes[0])).unwrap();
     assert_eq!(stored.judge(&reference(&columns(), &rows(1, 100)), &[], &LIVE), None);
 }
+
+#[test]
+fn a_profile_with_only_bins_names_shorter_texts_too() {
+    let columns = [ModelColumn { name: "note".into(), kind: ColumnKind::Text }];
+    let bins = json!({ "edges": [20.0, 30.0], "counts": [100, 400, 500], "missing": 0 });
+    let mut manifest = manifest(&columns, &Profile::default());
+    manifest.reference_profile =
+        Some(json!({ "rows": 1000, "columns": { "note": { "text_characters": bins } } }));
+
+    let mut cluster = Cluster::new(Reference::of_model(&manifest, None), 1);
+    cluster.send_texts(100, |text| Text(text.chars().take(8).collect()));
+    let proven = cluster.proven();
+    assert_eq!(kinds(&proven), [Problem::Shorter]);
+    assert!(proven.findings[0].message.contains("at most 19 characters"), "{proven:?}");
+}
