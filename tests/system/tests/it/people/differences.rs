@@ -18,7 +18,7 @@ fn rules(flow: &str, of_banks: &str) -> Json {
 }
 
 /// Rolls out another class for banks, with a reviewer who knows better. Returns the last report.
-fn roll_out(team: &Team, name: &str, champion: &str, challenger: &str) -> Json {
+fn roll_out(team: &Team, name: &str, [champion, challenger]: [&str; 2], is_shadow: bool) -> Json {
     let flow = json!({ "flow": name, "review": { "queue": "desk" },
         "fields": { "text": { "type": "string" } },
         "classify": { "scheme": "sector", "rules": [name] } });
@@ -26,7 +26,8 @@ fn roll_out(team: &Team, name: &str, champion: &str, challenger: &str) -> Json {
 
     let rollout = json!({ "rollout": name, "flow": name,
         "changes": [{ "kind": "rule_set", "name": name, "body": rules(name, challenger) }],
-        "steps": [{ "share": 100, "shadow": true, "samples_min": 20, "duration_min": "1s" }] });
+        "steps": [{ "share": if is_shadow { 100 } else { 50 }, "shadow": is_shadow,
+            "samples_min": 20, "duration_min": "1s" }] });
     team.put(&[put("rollout", name, &rollout)]);
 
     let mut texts = BTreeMap::new();
@@ -54,11 +55,12 @@ fn roll_out(team: &Team, name: &str, champion: &str, challenger: &str) -> Json {
 fn reviewers_decide_on_a_challenger_that_changes_classes() {
     let team = Team::new(&["eu", "eu"], "", json!({}));
 
-    let better = roll_out(&team, "better", "shop", "bank");
+    let better = roll_out(&team, "better", ["shop", "bank"], true);
     assert_eq!(better["phase"], "champion", "{better}");
     assert!(better["reason"].to_string().contains("the champion is right in 0"), "{better}");
 
-    let worse = roll_out(&team, "worse", "bank", "shop");
+    // Without a shadow step, the control gives the differences.
+    let worse = roll_out(&team, "worse", ["bank", "shop"], false);
     assert_eq!(worse["phase"], "rolled_back", "{worse}");
     assert!(worse["reason"].to_string().contains("and the challenger in 0"), "{worse}");
 }
