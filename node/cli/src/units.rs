@@ -37,7 +37,7 @@ pub enum UnitCommand {
         #[arg(long)]
         linked: bool,
     },
-    /// Place a hold: keep a unit's data from erasure and expiry. Repeat to change reason and end.
+    /// Place a hold: keep a unit's data from erasure and expiry. Repeat to extend it, or for another reason.
     #[command(
         after_help = "Example: verdict decisions hold acc-17 --for 180d --reason 'case 4711'"
     )]

@@ -82,8 +82,18 @@ fn a_unit_is_shown_held_released_and_erased() {
     let held = node.get(PATH).json();
     assert_eq!((&held["hold"]["active"], &held["decisions"]), (&json!(true), &view["decisions"]));
 
-    let commands: [&[&str]; 3] =
-        [&["hold", UNIT, "--for", "2w", "--reason", "appeal"], &["unit", UNIT], &["release", UNIT]];
+    let shorter = json!({"unit": UNIT, "reason": "dispute", "until": "2998-01-01T00:00:00Z"});
+    assert_eq!(node.post("/v1/holds", &shorter).json()["faults"][0]["code"], "VD0618");
+    let shorten =
+        ["decisions", "--url", &node.address, "hold", UNIT, "--for=2w", "--reason=appeal"];
+    assert_eq!(run(&node.folder, KEY, &shorten).status.code(), Some(3));
+
+    let commands: [&[&str]; 4] = [
+        &["release", UNIT],
+        &["hold", UNIT, "--for", "2w", "--reason", "appeal"],
+        &["unit", UNIT],
+        &["release", UNIT],
+    ];
     for command in commands {
         let arguments = [&["decisions", "--url", node.address.as_str()], command].concat();
         let output = run(&node.folder, KEY, &arguments);
