@@ -280,7 +280,10 @@ async fn a_watched_folder_takes_each_import_of_a_day() {
         write(world.folder.path(), "alt.csv", &format!("{id},1,\"aka\",\"FOX, Red\",-0-\n"));
         let line =
             "import sanctions sdn.csv alt.csv --published 2026-02-02 --out catalogue/lists/un.csv";
-        assert_eq!(exit_status(world.folder.path(), line), Some(0));
+
+        // Nothing orders these files, and each lacks the person of the one before.
+        assert_eq!(exit_status(world.folder.path(), line) == Some(0), id == 1);
+        assert_eq!(exit_status(world.folder.path(), &format!("{line} --allow-shrink")), Some(0));
     };
 
     write(&catalogue, "lists/un.yaml", "managed_by: publisher\n");

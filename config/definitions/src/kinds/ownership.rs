@@ -61,6 +61,9 @@ pub(crate) struct OwnershipFile {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
+    /// The latest time that the publisher's files state. It orders the editions of one day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published_at: Option<TimestampMs>,
     /// The checksum of the date and the entries, which `verdict import sanctions` writes. It tells a
     /// publisher's edition from an edited list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -79,11 +82,12 @@ pub(crate) struct OwnershipFile {
 
 impl Ownership {
     /// The keys of the file beside an object.
-    pub const FILE_KEYS: [&'static str; 8] = [
+    pub const FILE_KEYS: [&'static str; 9] = [
         "owner",
         "purpose",
         "review_by",
         "published",
+        "published_at",
         "checksum",
         "max_age",
         "shrinks_to",

@@ -1,7 +1,8 @@
 //! The order of editions that their dates do not decide.
 //!
-//! A list has only a day, and many files state none. So the request id of an import carries the time of
-//! its files, and the history shows whether a later import has replaced the same entries.
+//! [`ListDefinition::compare_edition`] orders editions by the times in their files, but many files state
+//! none. So the request id of an import carries the time of the download, and the history shows whether a
+//! later import has replaced the same entries.
 
 use std::sync::Arc;
 
@@ -37,19 +38,19 @@ pub(crate) fn is_outdated(
     let Ok(present) = stored.list() else { return false };
     let changes = list_changes_to_last_import(catalogue, stored, &present);
     let Some(import) = changes.first() else { return false };
-    let is_of_same_day = wanted.published == present.published;
+    let is_unordered = wanted.compare_edition(&present).is_eq();
 
     let compares_all_days = match (time, time_of_import(import)) {
         (Some(Stated(own)), Some(Stated(last))) if own != last => return own < last,
         (Some(Downloaded(own)), Some(Downloaded(last)))
-            if is_of_same_day && own.0.saturating_add(COPY_SPAN_MS) < last.0 =>
+            if is_unordered && own.0.saturating_add(COPY_SPAN_MS) < last.0 =>
         {
             return wanted.entries != present.entries;
         }
         (Some(Stated(_)), Some(Stated(_))) | (Some(Downloaded(_)), _) => true,
         _ => false,
     };
-    if !(is_of_same_day || compares_all_days) || has_same_entries(wanted, &present) {
+    if !(is_unordered || compares_all_days) || has_same_entries(wanted, &present) {
         return false;
     }
 
@@ -75,19 +76,18 @@ pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefin
     if wanted.checksum == present.checksum || *checksum != wanted.compute_checksum() {
         return false;
     }
-    if wanted.published != present.published {
-        return wanted.published > present.published;
-    }
-    !was_stored(catalogue, stored, wanted)
+    wanted.compare_edition(&present).is_ge()
+        && wanted.find_unordered_loss(&present).is_none()
+        && !is_replaced(catalogue, stored, wanted)
 }
 
 /// Returns whether a file has an imported edition that another one of the same day has replaced.
 pub(super) fn is_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
     let Ok(present) = stored.list() else { return false };
-    let checksums = wanted.checksum.as_ref().zip(present.checksum.as_ref());
-    checksums.is_some_and(|(own, last)| own != last)
+    let is_other_import = wanted.checksum.is_some() && wanted.checksum != present.checksum;
+    is_other_import
         && wanted.published == present.published
-        && was_stored(catalogue, stored, wanted)
+        && (wanted.compare_edition(&present).is_lt() || was_stored(catalogue, stored, wanted))
 }
 
 /// Returns whether a list has had an edition. Of two editions of one day, that one is the older.

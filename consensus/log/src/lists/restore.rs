@@ -113,7 +113,7 @@ fn without_cleared(
 }
 
 fn has_same_edition(one: &ListDefinition, other: &ListDefinition) -> bool {
-    one.published == other.published && one.entries == other.entries
+    one.compare_edition(other).is_eq() && one.entries == other.entries
 }
 
 /// Returns the value that a list had when a change after a revision deleted it.

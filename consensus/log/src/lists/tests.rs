@@ -1,4 +1,4 @@
-//! Tests of two editions of one day, which only the history can order.
+//! Tests of two editions of one day, which their times or the history order.
 
 use serde_json::json;
 use verdict_config::TimestampMs;
@@ -74,6 +74,7 @@ fn the_old_reason_marks_an_edition_only_in_an_old_log_entry() {
 fn a_file_cannot_bring_back_an_edition_that_another_file_has_replaced() {
     let import = |name: &str| {
         let mut list = ListDefinition::from_text(&edition(name).body.unwrap()).unwrap();
+        list.shrinks_to = Some(1);
         list.checksum = Some(list.compute_checksum());
         Change::put(ObjectKind::List, "l", serde_json::to_string(&list).unwrap())
     };
@@ -90,4 +91,42 @@ fn a_file_cannot_bring_back_an_edition_that_another_file_has_replaced() {
     assert_eq!(keep("morning").unwrap().entries.get(0).unwrap().value, "noon");
     assert!(keep("noon").is_none());
     assert!(keep("evening").is_none());
+}
+
+#[test]
+fn a_file_of_the_same_day_delists_only_with_a_later_time() {
+    let import = |time: Option<&str>, names: &[&str]| {
+        let entry = |name: &&str| json!({ "value": name, "qualifiers": { "id": name } });
+        let entries: Vec<_> = names.iter().map(entry).collect();
+        let at = time.map(|time| format!("2026-03-01T{time}:00Z"));
+        let file = json!({ "entries": entries, "published": "2026-03-01", "published_at": at });
+        let mut list: ListDefinition = serde_json::from_value(file).unwrap();
+        list.checksum = Some(list.compute_checksum());
+        list
+    };
+    let put = |list: &ListDefinition| {
+        Change::put(ObjectKind::List, "l", serde_json::to_string(list).unwrap())
+    };
+    let store = |catalogue: &Catalogue, id: &str, list: &ListDefinition| {
+        let change_set = ChangeSet::new(id, "a file", vec![put(list)]).normalised().unwrap();
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+        let applied = apply(catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+        applied.unwrap().catalogue
+    };
+    let empty = Catalogue::default().at_version(CLUSTER_VERSION);
+    let catalogue = store(&empty, "noon", &import(Some("12:00"), &["ann", "bo"]));
+    let stored = catalogue.find(ObjectKind::List, "l").unwrap();
+
+    let morning = import(Some("08:00"), &["ann"]);
+    assert_eq!(keep_in_file(&catalogue, stored, &put(&morning)).unwrap().entries.len(), 2);
+
+    for (file, is_new) in [
+        (morning, false),
+        (import(Some("18:00"), &["ann"]), true),
+        (import(Some("12:00"), &["ann"]), false),
+        (import(None, &["ann", "cy"]), false),
+        (import(None, &["ann", "bo", "cy"]), true),
+    ] {
+        assert_eq!(is_new_edition(&catalogue, stored, &file), is_new, "{file:?}");
+    }
 }

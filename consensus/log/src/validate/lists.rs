@@ -87,7 +87,10 @@ fn check_step(
             } else if is_outdated(next, stored, after, intent.time()) {
                 "is older by its time, or repeats an edition that an import has replaced"
             } else {
-                return None;
+                let loss = after.find_unordered_loss(&before)?;
+                let rest =
+                    format!("would {loss}: check the files, or import them with --allow-shrink");
+                return Some(refuse("entries", &rest));
             };
             let rest = format!(
                 "has {}, and this one {cause}: check its source. To go back, import it with \

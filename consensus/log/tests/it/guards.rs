@@ -303,7 +303,8 @@ fn a_file_delists_without_an_approval_only_as_an_import_wrote_it() {
 
     let morning = import("2026-02-02", &["ann", "bo"]);
     let noon = import("2026-02-02", &["ann", "bo", "cy"]);
-    let evening = import("2026-02-02", &["bo", "cy", "di"]);
+    let unordered = import("2026-02-02", &["bo", "cy", "di"]);
+    let evening = edit(&unordered, json!({ "shrinks_to": 3 }));
     let first = after(&shop(), vec![put(List, "cards", &morning)]);
     let catalogue = guard(&after(&first, vec![put(List, "cards", &noon)]), "rule_set");
 
@@ -315,6 +316,7 @@ fn a_file_delists_without_an_approval_only_as_an_import_wrote_it() {
         (edit(&evening, json!({ "entries": entries(&["bo", "di"]) })), true),
         (edit(&morning, json!({ "published": "2026-02-03" })), true),
         (morning, true),
+        (unordered, true),
         (evening, false),
     ] {
         assert_eq!(waits(&catalogue, &put(List, "cards", &file)), expected, "{file}");

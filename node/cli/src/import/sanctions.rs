@@ -69,7 +69,7 @@ pub struct SanctionsArgs {
     /// Also take those whom OpenSanctions has only as counter-sanctioned, as by Russia or China.
     #[arg(long)]
     counter_sanctions: bool,
-    /// Accept the loss of half of the entries, or of a tenth of the aliases.
+    /// Accept the loss of half of the entries, of a tenth of the aliases, or of any name to files of the list's own day.
     #[arg(long)]
     allow_shrink: bool,
     /// Accept files that are older than the list, or were withdrawn. It needs --why.
@@ -205,11 +205,13 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     if entries.is_empty() {
         return Err(invalid("the files have no entry: check the download".to_owned()));
     }
+    let published_at = find_latest_time(&dates, arguments.published, reading.last_generated_at);
     let update = |before: &ListDefinition| {
         dismissals::link(&mut entries, before, &reading.documents);
         let mut list = ListDefinition {
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
             published: arguments.published.or(dates.iter().filter_map(FileTime::date).min()),
+            published_at,
             max_age: arguments.max_age.or(before.max_age),
             entries: entries.into(),
             ..before.clone()
@@ -260,8 +262,9 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
             notes.extend(send_edition(client, change, time, arguments)?);
         }
     }
-    if let Some(earlier) = before.published.filter(|_| list.published < before.published) {
-        notes.push(format!("these files are older than the list of {earlier} that they replace"));
+    if list.compare_edition(&before).is_lt() {
+        let date = before.describe_date();
+        notes.push(format!("these files are older than the list{date} that they replace"));
     }
     if list.stale_from().is_some_and(|from| from <= clock::now()) {
         notes.push("the list is already older than its max_age".to_owned());
@@ -279,6 +282,20 @@ fn find_time(files: &[FileTime], generated_at: Option<TimestampMs>) -> Option<Ed
 
     let day = files.iter().filter_map(|file| file.stated).min()?;
     generated_at.or_else(|| TimestampMs::parse(&day.to_string()).ok()).map(EditionTime::Stated)
+}
+
+/// Returns the latest time in the files. A file without a time counts only if its day is after another's.
+fn find_latest_time(
+    files: &[FileTime],
+    given: Option<Date>,
+    generated_at: Option<TimestampMs>,
+) -> Option<TimestampMs> {
+    let days = files.iter().filter_map(|file| file.stated.or(given).or_else(|| file.date()));
+    let first = days.clone().min();
+    let last = days.max().filter(|day| Some(*day) > first);
+
+    let midnight = last.and_then(|day| TimestampMs::parse(&day.to_string()).ok());
+    generated_at.max(midnight)
 }
 
 /// Sends the list as an edition, and returns the node's warnings about it.
@@ -318,17 +335,19 @@ fn check(
     }
 
     let may_go_back = arguments.allow_older || before.managed_by == Some(Maintainer::Folder);
-    if let Some(present) = before.published.filter(|_| !may_go_back && list.is_older_than(before)) {
-        let date = list.published.map(|date| format!(" of {date}")).unwrap_or_default();
+    if !may_go_back && list.is_older_than(before) {
+        let date = list.describe_date();
+        let present = before.describe_date();
         return Err(invalid(format!(
-            "these files{date} are older than the list of {present}: check the download, or add \
+            "these files{date} are older than the list{present}: check the download, or add \
              --allow-older and --why"
         )));
     }
     if let Some(date) = list.published.filter(|date| date.days_until(clock::now()) < -1) {
         return Err(invalid(format!("the date {date} is in the future: give --published")));
     }
-    let loss = find_loss(list, before).filter(|_| !arguments.allow_shrink);
+    let unordered_loss = || list.find_unordered_loss(before).filter(|_| !may_go_back);
+    let loss = find_loss(list, before).filter(|_| !arguments.allow_shrink).or_else(unordered_loss);
     loss.map_or(Ok(()), |loss| {
         Err(invalid(format!("the list would {loss}: check the files, or add --allow-shrink")))
     })

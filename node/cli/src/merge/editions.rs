@@ -28,7 +28,7 @@ pub fn take_edition(
 
     let wanted = read_imported(file)?;
     let is_intact = *checksum == wanted.compute_checksum();
-    if !is_intact || wanted.published < read_imported(present)?.published {
+    if !is_intact || wanted.compare_edition(&read_imported(present)?).is_lt() {
         return None;
     }
 
@@ -59,7 +59,7 @@ pub(super) fn copy_edition(from: &Json, to: &mut Json) {
 /// Makes two lists agree in what a publisher or reviewers maintain, because that is never merged.
 pub(super) fn copy_facts(from: &Json, to: &mut Json) {
     let Some(fields) = to.as_object_mut() else { return };
-    for field in ["entries", "published", "checksum", "shrinks_to"] {
+    for field in ["entries", "published", "published_at", "checksum", "shrinks_to"] {
         match from.get(field) {
             Some(value) => fields.insert(field.to_owned(), value.clone()),
             None => fields.shift_remove(field),

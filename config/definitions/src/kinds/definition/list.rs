@@ -49,6 +49,9 @@ pub struct ListDefinition {
     /// The day on which a list's publisher issued it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Date>,
+    /// The latest time that the publisher's files state. It orders the editions of one day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published_at: Option<TimestampMs>,
     /// The checksum of the date and the entries, which `verdict import sanctions` writes. It tells a
     /// publisher's edition from an edited list.
     #[serde(default, skip_serializing_if = "Option::is_none")]

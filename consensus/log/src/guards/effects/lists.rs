@@ -126,7 +126,7 @@ fn find_movement(
 
     let after = ListDefinition::from_text(text).ok()?;
     // Anybody can type a date, so only an import makes an edition: by its request, or by its checksum.
-    let is_sent_by_import = is_import && after.published >= before.published;
+    let is_sent_by_import = is_import && after.compare_edition(&before).is_ge();
     if is_of_publisher(&before)
         && is_of_publisher(&after)
         && (is_sent_by_import || is_new_edition(catalogue, list, &after))

@@ -78,6 +78,8 @@ pub struct Reading {
     pub edits: IndexSet<String>,
     /// The earliest time of generation that a file states.
     pub generated_at: Option<verdict_config::TimestampMs>,
+    /// The latest such time.
+    pub last_generated_at: Option<verdict_config::TimestampMs>,
     entries: IndexMap<String, BTreeMap<Part, IndexSet<String>>>,
     /// What is left out, each with its count and its first example.
     ignored: BTreeMap<&'static str, (u64, String)>,

@@ -33,6 +33,12 @@ fn an_edition_has_the_most_exact_time_of_its_files() {
     assert_eq!(find_time(&files[..1], reading.generated_at), stated_at("2026-03-01T17:00:00.5Z"));
     assert_eq!(find_time(&files[..1], None), stated_at("2026-03-01"));
     assert_eq!(find_time(&files, None), written.map(EditionTime::Downloaded));
+
+    let exact = reading.last_generated_at;
+    assert_eq!(exact, TimestampMs::parse("2026-03-01T17:00:00.5Z").ok());
+    assert_eq!(find_latest_time(&files, None, exact), exact);
+    assert_eq!(find_latest_time(&files[..1], None, None), None);
+    assert_eq!(find_latest_time(&files, None, None), TimestampMs::parse("2026-03-01").ok());
 }
 
 #[test]

@@ -70,6 +70,7 @@ pub fn read(text: &str, reading: &mut Reading) -> Result<Option<Date>, String> {
     let generated = root.attribute("dateGenerated").or(root.attribute("generationDate"));
     let time = generated.and_then(|text| TimestampMs::parse(text).ok());
     reading.generated_at = time.into_iter().chain(reading.generated_at).min();
+    reading.last_generated_at = time.max(reading.last_generated_at);
     let mut published = generated.and_then(date);
     let mut entries = 0;
     for node in root.descendants() {

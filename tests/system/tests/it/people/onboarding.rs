@@ -61,6 +61,8 @@ fn a_dismissal_clears_one_hit_until_the_party_or_the_entry_changes() {
     let team = start(&["eu", "eu"], &flow());
     let first = apply(&team, 0, "a", &NAMES, false);
     assert_eq!(each(&first["reasons"][0]["evidence"]["hits"], "party"), json!([0, 1]));
+    let early = team.send(1, "operator", "DELETE /v1/units/a", &json!({})).unwrap();
+    assert_eq!(early.status, 409, "a hit counts before its case opens: {}", early.body);
     team.wait_for_open(1);
     assert!(team.text("ann", "cases next desk").contains("1:e1"));
     let wrong = json!({ "reason": "legitimate", "dismiss": [{ "party": 2, "entry_id": "e0" }] });
@@ -334,6 +336,15 @@ fn the_newest_edition_of_a_folder_wins_and_waits_for_nothing() {
     let rules = std::fs::read_to_string(root.join("ci/rules/join.yaml")).unwrap();
     write("ci/rules/join.yaml", &rules.replace(">= 0.7", ">= 0.8"));
 
+    // Nothing orders the editions of one day, so the cluster refuses one that delists a party.
+    for path in paths {
+        std::fs::remove_file(root.join(path)).unwrap();
+    }
+    import(4, 3, out);
+    assert_ne!(team.run("operator", &["apply", "ci"]).code, Some(0));
+    assert_eq!(listed(), "3");
+
+    let out = "--allow-shrink --out ci/lists/names.csv";
     import(4, 3, out);
     assert_ne!(team.run("operator", &["apply", "ci"]).code, Some(0));
     assert_eq!(listed(), "4");

@@ -3,12 +3,14 @@
 //! A publisher's edition and a reviewer's block are facts. A file or an earlier revision has only an
 //! old copy of them.
 
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::{ListDefinition, ListEntry};
+use crate::time::DurationMs;
 
 /// The writer of a list's entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,6 +22,17 @@ pub enum Maintainer {
     Publisher,
     /// People who add and remove single entries.
     Reviewers,
+}
+
+/// Returns each name of an imported entry with the entry's id. Entries that people have added have no id.
+fn list_names(entry: &ListEntry) -> Vec<(String, String)> {
+    let Some(id) = entry.qualifiers.get("id") else { return Vec::new() };
+    let cells = ["aliases", "weak_aliases"].map(|column| entry.qualifiers.get(column));
+    let aliases = cells.into_iter().flatten().flat_map(|cell| cell.split(';'));
+
+    let names = aliases.chain([entry.value.as_str()]).map(str::trim);
+    let names = names.filter(|name| !name.is_empty());
+    names.map(|name| (id.trim().to_owned(), name.to_owned())).collect()
 }
 
 impl ListDefinition {
@@ -47,6 +60,7 @@ impl ListDefinition {
     pub fn compute_checksum(&self) -> String {
         let mut hasher = Sha256::new();
         hasher.update(self.published.map(|date| date.to_string()).unwrap_or_default());
+        hasher.update(self.published_at.map(|at| at.to_string()).unwrap_or_default());
 
         // A merge keeps the entries that people have added. These have no id.
         for entry in self.entries.iter().filter(|entry| entry.qualifiers.contains_key("id")) {
@@ -59,10 +73,39 @@ impl ListDefinition {
         format!("sha256-{}", hex::encode(hasher.finalize()))
     }
 
+    /// Orders two editions by their days, and then by their times. `Equal` means that nothing orders them.
+    #[must_use]
+    pub fn compare_edition(&self, present: &Self) -> Ordering {
+        let end_of_day = present.reaches_age(DurationMs(0));
+        let by_time = match (self.published_at, present.published_at) {
+            (Some(own), Some(last)) => own.cmp(&last),
+            // A list from several files has the day of the oldest file.
+            (Some(own), None) if end_of_day.is_some_and(|end| own >= end) => Ordering::Greater,
+            _ => Ordering::Equal,
+        };
+        self.published.cmp(&present.published).then(by_time)
+    }
+
+    /// Describes a name that this import would delist although it may be the older edition.
+    /// With `shrinks_to`, a person has accepted such a loss.
+    #[must_use]
+    pub fn find_unordered_loss(&self, present: &Self) -> Option<String> {
+        let is_other_import = self.checksum.is_some() && self.checksum != present.checksum;
+        let is_unordered = self.compare_edition(present).is_eq();
+        if !is_other_import || !is_unordered || self.shrinks_to.is_some() {
+            return None;
+        }
+
+        let kept: BTreeSet<_> = self.entries.iter().flat_map(|entry| list_names(&entry)).collect();
+        let mut listed = present.entries.iter().flat_map(|entry| list_names(&entry));
+        let (id, name) = listed.find(|named| !kept.contains(named))?;
+        Some(format!("lose {name:?} (id {id}) to files of the same day that state no later time"))
+    }
+
     /// Returns whether this value would take an edition back. People may correct a date that they typed.
     #[must_use]
     pub fn is_older_than(&self, present: &Self) -> bool {
-        self.published < present.published
+        self.compare_edition(present).is_lt()
             && (present.managed_by == Some(Maintainer::Publisher)
                 || present.is_imported()
                 || (self.published.is_some() && self.entries != present.entries))
@@ -74,6 +117,7 @@ impl ListDefinition {
         Self {
             entries: present.entries.clone(),
             published: present.published,
+            published_at: present.published_at,
             checksum: present.checksum.clone(),
             shrinks_to: present.shrinks_to,
             // An import can set the age too, and its loss would end the alert `list_stale`.
@@ -131,10 +175,18 @@ impl ListDefinition {
         Self { entries: entries.into(), ..self.clone() }
     }
 
+    /// Returns " of " with the edition's day and time, or nothing for a list without a date.
+    #[must_use]
+    pub fn describe_date(&self) -> String {
+        let day = self.published.map(|date| format!(" of {date}")).unwrap_or_default();
+        let time = self.published_at.map(|at| format!(" ({at})")).unwrap_or_default();
+        day + &time
+    }
+
     /// Names the entries that [`Self::keep_facts`] has kept, for a sentence with "keeps".
     #[must_use]
     pub fn describe_facts(&self) -> String {
-        let date = self.published.map(|date| format!(" of {date}")).unwrap_or_default();
+        let date = self.describe_date();
         match self.managed_by {
             Some(Maintainer::Reviewers) => "the entries of its reviewers".to_owned(),
             Some(Maintainer::Publisher) => format!("its publisher's edition{date}"),
