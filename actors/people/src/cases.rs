@@ -60,16 +60,21 @@ impl People {
     /// first, which brings this node's book up to date.
     ///
     /// # Errors
-    /// [`Code::UnitHeld`], with the case to resolve.
+    /// [`Code::UnitHeld`], with the case to resolve or the decision that waits for its case.
     pub async fn check_erasure(&self, runtime: &Handle, unit: &str) -> Result<(), ClusterError> {
         let Ok(unit_hash) = holds::unit_hash(runtime, unit) else { return Ok(()) };
         let book = self.book().await?;
-        let Some(case) = book.find_unresolved_hit(&unit_hash) else { return Ok(()) };
+        let carrier = if let Some(case) = book.find_unresolved_hit(&unit_hash) {
+            format!("Case {} in the queue {}", case.id, case.queue)
+        } else if let Some(id) = intake::find_waiting_hit(self, runtime, &book, &unit_hash).await? {
+            format!("The decision {id}, whose case is about to open,")
+        } else {
+            return Ok(());
+        };
 
         let detail = format!(
-            "Case {} in the queue {} has an unresolved sanctions hit of the unit. Nothing is erased. \
-             Resolve the case, and send the erasure again.",
-            case.id, case.queue
+            "{carrier} has an unresolved sanctions hit of the unit. Nothing is erased. \
+             Resolve the case, and send the erasure again."
         );
         Err(ClusterError::new(Code::UnitHeld, detail, false))
     }

@@ -37,6 +37,7 @@ pub const TABLES: Tables<People> = Tables {
         row::<cases::accuracy::SampleRequest>(),
         row::<cases::events::facts::FactsRequest>(),
         row::<cases::intake::FollowRequest>(),
+        row::<cases::intake::HitRequest>(),
         row::<cases::intake::LookUpRequest>(),
         row::<cases::screening::Question>(),
         row::<cases::terminations::LinkRequest>(),

@@ -19,7 +19,7 @@ use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, Object};
+use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, Log, Object};
 use verdict_journal::{Cursor, DecisionId, Place, Progress};
 use verdict_records::followers::{CASES, Readable};
 use verdict_supervision::clock;
@@ -39,6 +39,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 const AWAKE_TIME: Duration = Duration::from_secs(15);
 /// The pause between two readings until then.
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
+/// The most pages of a journal that an erasure reads ahead of the intake.
+const AHEAD_PAGES_MAX: usize = 100;
 
 /// The leader's question for decisions by their ids. The response has no input, so it needs no
 /// person's proof.
@@ -81,6 +83,32 @@ impl Topic for FollowRequest {
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         check_started(incoming.cluster)?;
         Ok(incoming.runtime.records().follow_wanted(self.0, self.1).await?)
+    }
+}
+
+/// The question for those wanted decisions after a cursor that have a sanctions hit of one unit, by its
+/// hash. Any member may ask, because any member takes erasures.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HitRequest(FollowRequest, String);
+
+impl Topic for HitRequest {
+    type Feature = People;
+    const NAME: &'static str = "case_hits";
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = (Vec<Reviewable>, Progress);
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self(request, unit_hash) = self;
+        let (mut page, progress) = request.handle(incoming).await?;
+        page.found.retain(|decision| {
+            decision.unit_hash.as_ref() == Some(&unit_hash)
+                && (decision.has_sanctions_hit || decision.is_new_hit)
+        });
+        Ok((page.found, progress))
     }
 }
 
@@ -167,6 +195,23 @@ struct QueuedFlow {
     revision: u64,
 }
 
+impl QueuedFlow {
+    fn begin_intake(&self) -> Intake {
+        // The hour allows for clocks. The revision says exactly which decisions count.
+        let since_ms = clock::now().0 - HOUR_MS;
+        Intake { revision: self.revision, since_ms, ..Intake::default() }
+    }
+}
+
+fn wanted_of(flow: &str, queue: &QueueDefinition, intake: &Intake) -> Wanted {
+    Wanted {
+        flow: flow.to_owned(),
+        outcomes: queue.outcomes.clone(),
+        revision: intake.revision,
+        since_ms: intake.since_ms,
+    }
+}
+
 fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, QueuedFlow> {
     let read = |object: &Object| {
         let flow: FlowDefinition = object.parse().ok()?;
@@ -175,6 +220,54 @@ fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, QueuedFlow> {
         Some((flow.flow, QueuedFlow { queue, is_implicit, revision: object.revision }))
     };
     catalogue.of_kind(ObjectKind::Flow).filter_map(|object| read(object)).collect()
+}
+
+/// Returns a decision with a sanctions hit of a unit whose case is still to open. The book has the cases
+/// up to its cursors, so the search begins there. Like an erasure, it does not wait for a silent member.
+pub(super) async fn find_waiting_hit(
+    cluster: &People,
+    runtime: &Handle,
+    book: &Book,
+    unit_hash: &str,
+) -> Result<Option<DecisionId>, ClusterError> {
+    let state = runtime.serving();
+    let mut flows = queued_flows(&cluster.log().catalogue());
+    flows.retain(|flow, _| {
+        state.flows.get(flow).is_some_and(|served| served.flow.checks_sanctions())
+    });
+    if flows.is_empty() {
+        return Ok(None);
+    }
+
+    let journals = cluster.records.readable_journals(runtime).await;
+    let mut intakes = book.intake();
+    'flows: for (flow, queued) in &flows {
+        let mut intake = intakes.remove(flow).unwrap_or_else(|| queued.begin_intake());
+        let wanted = wanted_of(flow, &queued.queue, &intake);
+        let ask = |source: Source, from: Option<Cursor>| {
+            let request = HitRequest(FollowRequest(wanted.clone(), from), unit_hash.to_owned());
+            cluster.ask_part(runtime, Part::Other(source), request)
+        };
+
+        for _ in 0..AHEAD_PAGES_MAX {
+            let round = journals.read(&mut intake.cursors, ask).await;
+            for hit in round.pages.into_iter().flat_map(|(_, hits)| hits) {
+                let id = DecisionId(hit.id);
+                if !book.has_case(id) && !book.has_request(id, hit.request.as_ref()) {
+                    return Ok(Some(id));
+                }
+            }
+            if !round.more {
+                continue 'flows;
+            }
+        }
+        let detail = format!(
+            "Many decisions of the flow {flow} wait for their cases, and one may have a sanctions hit \
+             of the unit. Nothing is erased. Send the erasure again."
+        );
+        return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+    }
+    Ok(None)
 }
 
 /// The duty that opens cases.
@@ -366,11 +459,8 @@ impl Term {
             self.saved = None;
         }
         self.intake.retain(|flow, _| flows.contains_key(flow));
-        // The hour allows for clocks. The revision says exactly which decisions count.
-        let since_ms = clock::now().0 - HOUR_MS;
         for (flow, queued) in flows {
-            let new = || Intake { revision: queued.revision, since_ms, ..Intake::default() };
-            self.intake.entry(flow.clone()).or_insert_with(new);
+            self.intake.entry(flow.clone()).or_insert_with(|| queued.begin_intake());
         }
         let journals = match flows.is_empty() {
             true => Readable::default(),
@@ -386,9 +476,7 @@ impl Term {
                 continue;
             }
 
-            let (outcomes, revision) = (queue.outcomes.clone(), intake.revision);
-            let wanted =
-                Wanted { flow: flow.clone(), outcomes, revision, since_ms: intake.since_ms };
+            let wanted = wanted_of(flow, queue, intake);
             let before = intake.stage();
             let mut taken = reading.take(&wanted, intake).await;
             left = left.max(taken.left);

@@ -35,6 +35,14 @@ impl CompiledFlow {
         })
     }
 
+    /// Returns whether the flow has a sanctions rule, or screens names.
+    #[must_use]
+    pub fn checks_sanctions(&self) -> bool {
+        let mut rules = self.sets.iter().flat_map(|set| set.compiled.rules());
+        self.screens().next().is_some()
+            || rules.any(|rule| rule.category == Some(Category::Sanctions))
+    }
+
     /// Returns whether a response has a reason from a sanctions rule, or from the screening of a name.
     #[must_use]
     pub fn has_sanctions_reason(&self, response: &Json) -> bool {
