@@ -76,7 +76,7 @@ impl Asked<'_> {
         let journals = self.runtime.journals().owned();
         let notes = book.erased_notes((&hash, name), |at| is_erased(&journals, &hash, at));
         let notes = notes.unwrap_or_else(|| book.notes(&hash, name));
-        let termination = book.termination(&hash, name);
+        let termination = self.show_termination(&book, &hash);
         let has_notes = notes != api::UnitNotes::default() || termination.is_some();
         if known.is_none() && missing.is_empty() && !has_notes {
             return Err(absent("The flow has no record of this unit."));

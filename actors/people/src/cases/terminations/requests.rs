@@ -23,6 +23,7 @@ use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
 use super::{LinkRequest, is_whole, patches};
+use crate::case_book::Book;
 use crate::case_book::notes::Watch;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::delivery::change_list;
@@ -148,6 +149,21 @@ impl Asked<'_> {
             .unit_id(&unit)
             .ok_or_else(ClusterError::unexpected_response)?;
         Ok(Subject { flow: Arc::clone(&served.flow), queue, unit, unit_hash: hex::encode(unit.0) })
+    }
+
+    /// Returns a unit's termination in the call's flow, without the cases that the caller may not read.
+    pub(crate) fn show_termination(&self, book: &Book, unit_hash: &str) -> Option<Termination> {
+        let is_readable = |id: &u64| {
+            let flow = book.case(*id).map(|case| case.flow);
+            self.caller.may_read_flow(flow.as_deref())
+        };
+
+        let mut termination = book.termination(unit_hash, &self.call.key)?;
+        termination.case = termination.case.filter(is_readable);
+        if let Some(linked) = &mut termination.linked {
+            linked.cases.retain(is_readable);
+        }
+        Some(termination)
     }
 
     fn stored_list(&self, name: &str) -> Result<StoredList, ClusterError> {
@@ -306,7 +322,8 @@ impl Asked<'_> {
     async fn wait_for_linked(&self, unit_hash: &str) -> Result<Option<Termination>, ClusterError> {
         let started = Instant::now();
         loop {
-            let termination = self.cluster.book().await?.termination(unit_hash, &self.call.key);
+            let book = self.cluster.book().await?;
+            let termination = self.show_termination(&book, unit_hash);
             let is_searching = termination.as_ref().is_some_and(|last| last.linked.is_none());
             if !is_searching || started.elapsed() > EFFECT_TIMEOUT {
                 return Ok(termination);
@@ -362,7 +379,7 @@ impl Asked<'_> {
                 let watch = book.watch(flow);
                 book.set_watch(flow, &Watch { changes: watch.changes + 1, ..watch });
             }
-            Ok(book.termination(unit_hash, flow))
+            Ok(self.show_termination(book, unit_hash))
         });
         result.termination = noting.await?;
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Team, each};
+use super::{Team, each, key};
 use crate::experiments::support::put;
 use crate::process::eventually;
 
@@ -175,6 +175,14 @@ fn a_terminated_owner_is_found_in_any_field_word_order_and_flow() {
     let cases = team.get("ann", "/v1/cases?queue=desk");
     assert_eq!(each(&cases["cases"], "flow"), json!(["brand"]));
 
+    team.put(&[key("joiner", json!({ "role": "reviewer", "flows": ["join"] }))]);
+    let linked = |reviewer: &str, verb: &str| {
+        let line = format!("POST /v1/screenings/join/{verb}");
+        team.ok(reviewer, &line, &json!({ "unit": "a" }))["termination"]["linked"]["cases"].take()
+    };
+    assert_eq!(linked("ann", "file"), json!([1]));
+    assert_eq!(linked("joiner", "file"), json!([]));
+
     for (input, outcome) in [
         (json!({ "owner": "Marwitz, Ilse" }), "block"),
         (json!({ "owner": "Hollowell, Peter" }), "block"),
@@ -182,5 +190,8 @@ fn a_terminated_owner_is_found_in_any_field_word_order_and_flow() {
         (json!({ "owner": "Peter Marwitz" }), "approve"),
     ] {
         eventually(|| apply(&team, &input)["outcome"].take(), |found| found == outcome);
+    }
+    for verb in ["terminate", "reinstate"] {
+        assert_eq!(linked("joiner", verb), json!([]), "{verb}");
     }
 }
