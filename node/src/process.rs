@@ -325,6 +325,7 @@ async fn join_cluster(
     let is_drill = verdict_cluster::drill::is_drill(&cluster.cluster_id());
     let parts = RuntimeParts { log, blobs, peers, compiled, is_drill };
     let runtime = start_runtime(settings, parts, cluster.node_id()).await?;
+    features.experiments.provide_results(&runtime);
     let leave = CancellationToken::new();
     let registry = features::registry(&cluster, &features);
     let agent = Agent::new(cluster.clone(), runtime.clone(), leave.clone());

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use verdict_actors::Handle;
+use verdict_actors::{Handle, RuntimeError};
 use verdict_cluster::ClusterError;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState};
 use verdict_config::{Code, ObjectKind, TimestampMs};
@@ -36,6 +36,19 @@ pub struct GatheredRun {
 }
 
 impl Experiments {
+    /// Lets a runtime read results, so that it refuses a change that ships proven harm.
+    pub fn provide_results(&self, runtime: &Handle) {
+        let experiments = self.clone();
+        runtime.experiments().set_result_source(move |runtime, design| {
+            let experiments = experiments.clone();
+            Box::pin(async move {
+                let evaluate = |run: GatheredRun| run.result();
+                let result = experiments.evaluate_run(&runtime, design, evaluate).await;
+                result.map_err(|error| RuntimeError::Internal(error.detail))
+            })
+        });
+    }
+
     /// Gathers a run, and evaluates it on a blocking thread.
     ///
     /// # Errors

@@ -24,7 +24,6 @@ mod objects;
 mod offsets;
 mod openapi;
 mod operations;
-mod proven_harms;
 mod records;
 mod rollouts;
 mod router;

@@ -3,3 +3,4 @@
 pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod exposures;
+mod proven_harms;

@@ -25,7 +25,6 @@ use verdict_consensus::{
 
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::proven_harms::refuse_harmful_arms;
 use super::runtime_errors::{problem_of, rejection_problem};
 use super::{Handled, Incoming, Services, SharedServices, body, caller, json, json_with_revision};
 
@@ -98,7 +97,6 @@ pub(super) async fn plan_and_propose(
         let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
         caller.require_permission(Action::Change(&set))?;
         caller.require_objects(&set, &catalogue)?;
-        Box::pin(refuse_harmful_arms(services, &catalogue, &set)).await?;
         let notes = sent.map(|mut sent| lists::keep_facts(&catalogue, &catalogue, &mut sent));
         respond(services, caller, set, notes.unwrap_or_default(), dry_run).await
     };

@@ -58,9 +58,18 @@ impl Changes<'_> {
         let changes = &change_set.changes;
         let catalogue = self.core.log.catalogue();
         let is_exempt = is_cluster_author(&author.name) || is_withdrawal(changes);
+        if is_exempt {
+            return Ok(report);
+        }
+
+        // A retry gets the response of its first attempt.
+        if catalogue.changes_of_request(&change_set.request_id).is_empty() {
+            let arms = self.handle.experiments().find_harmful_arms(&catalogue, changes).await?;
+            report.findings.extend(arms);
+        }
         let may_harm = report.findings.iter().any(ObjectFinding::is_harm)
             || changes.iter().any(|change| reaches_decisions(&catalogue, change));
-        if is_exempt || !may_harm {
+        if !may_harm {
             return Ok(report);
         }
 

@@ -1,8 +1,11 @@
 //! The routes `/v1/rollouts/{key}:{verb}` and `/v1/rollouts/{key}/answers`.
 
 use axum::extract::State;
+use verdict_actors::RuntimeError;
 use verdict_admin::{AnswerRequest, RolloutRequest};
 use verdict_api::{self as api, GateAnswerRequest, ROLLOUT_VERBS, RolloutVerbRequest};
+use verdict_compiler::acceptance::refuse_harms;
+use verdict_compiler::{CheckReport, ObjectFinding};
 use verdict_config::accepted::add_to_reason;
 use verdict_config::definition::RolloutAction;
 use verdict_config::settings::Role;
@@ -12,7 +15,7 @@ use crate::http::changes::{parse_value, plan_and_propose, require_reason};
 use crate::http::experiments::describe_for_verb;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};
-use crate::http::proven_harms::require_accepted_harm;
+use crate::http::runtime_errors::problem_of;
 use crate::http::{Handled, Incoming, Services, SharedServices, body, caller};
 
 /// The longest answer in bytes. Every key can send one, so the limit of change sets is too high.
@@ -69,7 +72,13 @@ async fn refuse_proven_harm(
     let message = format!(
         "the challenger does harm ({proof}): withdraw it with `verdict admin rollout abort {key}`"
     );
-    require_accepted_harm(id, message, &add_to_reason(&body.why, &body.accept))
+    let finding = ObjectFinding::new(id, "harm_proven", String::new(), message);
+    let faults = refuse_harms(&[finding], &add_to_reason(&body.why, &body.accept));
+    if faults.is_empty() {
+        return Ok(());
+    }
+    let report = CheckReport { faults, ..CheckReport::default() };
+    Err(problem_of(&RuntimeError::Check(Box::new(report))))
 }
 
 /// Rejects a mistyped region, whose rollback would succeed and change no traffic.

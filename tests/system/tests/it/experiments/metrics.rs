@@ -77,6 +77,15 @@ fn an_arm_whose_flag_lets_a_flow_decline_everybody_ships_only_when_accepted() {
     change(&cluster, &changes);
     let revision = verb(&cluster, "e", "start");
 
+    // The draft is saved before the proof.
+    let mut file = experiment.clone();
+    file["state"] = json!("shipped");
+    file["shipped_arm"] = json!("strict");
+    let applying = json!({ "changes": [put("experiment", "e", &file)] });
+    let saving = json!({ "why": "a test", "changes": applying["changes"] });
+    let saved = cluster.post(0, "/v1/drafts/d", &saving, revision).unwrap();
+    assert_eq!(saved.status, 200, "{}", saved.body);
+
     let payment = |unit| json!({ "input": { "card": format!("card-{unit}"), "amount": 1 } });
     let batch = json!({ "items": (0..300).map(payment).collect::<Json>() });
     let decided = cluster.post(0, "/v1/decisions/pay:batch", &batch, revision).unwrap();
@@ -85,11 +94,13 @@ fn an_arm_whose_flag_lets_a_flow_decline_everybody_ships_only_when_accepted() {
     result_when(&cluster, 0, "e", is_proven);
 
     let ship = |body: Json| send(&cluster, 0, "/v1/experiments/e:ship", body);
-    let mut file = experiment.clone();
-    file["state"] = json!("shipped");
-    file["shipped_arm"] = json!("strict");
-    let applying = json!({ "changes": [put("experiment", "e", &file)] });
-    for refused in [ship(json!({ "arm": "strict" })), send(&cluster, 0, "/v1/changes", applying)] {
+    let publishing = json!({ "content": saved.body["draft"]["content"] });
+    let responses = [
+        ship(json!({ "arm": "strict" })),
+        send(&cluster, 0, "/v1/changes", applying),
+        cluster.post(0, "/v1/drafts/d/publish", &publishing, revision).unwrap(),
+    ];
+    for refused in responses {
         assert!(refused.body["faults"].to_string().contains("harm_proven"), "{}", refused.body);
     }
 
