@@ -213,6 +213,27 @@ async fn an_open_editor_does_not_take_back_what_the_node_has_written_into_its_fi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rule_that_was_rolled_back_does_not_return_in_another_rule_set() {
+    let world = World::start(|_| {}).await;
+    let mut folder = sync(&world);
+    let catalogue = world.folder.path().join("catalogue");
+    let good = world.handle.log().catalogue().revision();
+    write_rules(&world, &[("bad", "amount > 5")]);
+    folder.synchronise().await.unwrap();
+    let rule = stored_rules(&world);
+
+    let rollback = json!({ "request_id": "undo", "why": "incident", "to_revision": good });
+    assert_eq!(world.post("/v1/rollback", rollback).await.status, 200);
+    folder.synchronise().await.unwrap();
+
+    let moved = format!("rule_set: payment\nflow: payment\nrules: {rule}\n");
+    write(&catalogue, "rules/payment.yaml", &moved);
+    let synced = folder.synchronise().await.unwrap();
+    let Synced::Refused(faults) = synced else { panic!("{synced:?}") };
+    assert!(faults[0].to_string().contains("(\"incident\"): rule bad"), "{}", faults[0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_was_saved_during_the_upgrade_is_applied() {
     let world = World::start(|_| {}).await;
     write_rules(&world, &[("large", "amount > 1")]);

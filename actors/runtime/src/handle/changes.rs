@@ -11,7 +11,7 @@ mod recent_requests;
 mod tested_rules;
 mod trials;
 mod watches;
-mod withdrawn_rules;
+pub(crate) mod withdrawn_rules;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

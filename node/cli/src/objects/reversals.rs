@@ -12,9 +12,10 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::{
-    self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history,
+    self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history, walk_kind,
 };
 use super::later_changes::{Comparison, Reconciled};
+use super::stale::AddedRules;
 use crate::client::HttpClient;
 use crate::merge::{Edit, FolderSide, Strategy, base_of, wanted_value};
 
@@ -25,7 +26,48 @@ pub(super) fn find(
     reconciled: &Reconciled,
 ) -> Vec<LaterChange> {
     let changes = reconciled.changes.iter();
-    changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect()
+    let mut found: Vec<LaterChange> =
+        changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect();
+    found.extend(find_moved_rules(client, comparison, &reconciled.changes));
+    found
+}
+
+/// Returns the rollbacks whose rules return in another rule set of the same flow.
+fn find_moved_rules(
+    client: &dyn History,
+    comparison: &Comparison<'_>,
+    changes: &[Change],
+) -> Vec<LaterChange> {
+    let to_added = |change: &Change| AddedRules::new(change, |id| comparison.stored(id));
+    let mut sets: Vec<AddedRules> = changes.iter().filter_map(to_added).collect();
+    let mut found = Vec::new();
+    if sets.is_empty() {
+        return found;
+    }
+
+    // Values are slow to compare, and none from before the oldest rollback matters.
+    let mut oldest = None;
+    walk_kind(client, ObjectKind::RuleSet, None, false, &mut |entry| {
+        oldest = entry.restores.map(|_| entry.revision).or(oldest);
+        true
+    });
+    let Some(oldest) = oldest else { return found };
+
+    walk_kind(client, ObjectKind::RuleSet, None, true, &mut |entry| {
+        let Some(before) = &entry.before else { return entry.revision >= oldest };
+        let after = entry.after.as_ref().map(|version| &version.body);
+        for set in &mut sets {
+            let places = set.take_removed(&before.body, after);
+            let is_moved = entry.name != set.id().name.as_str();
+            if is_moved && entry.restores.is_some() && !places.is_empty() {
+                let mut change = LaterChange::new(set.id(), entry, places, true);
+                change.is_undone = true;
+                found.push(change);
+            }
+        }
+        entry.revision >= oldest
+    });
+    found
 }
 
 /// Returns a conflict for each rollback of rules or of a flag that a merge would undo.
@@ -42,6 +84,7 @@ pub(super) fn find_undone_rollbacks(
         let id = comparison
             .present
             .keys()
+            .chain(comparison.folder.objects.keys())
             .filter(is_guarded)
             .find(|id| id.to_string() == change.object)?;
 

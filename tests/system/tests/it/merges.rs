@@ -173,6 +173,19 @@ fn a_commit_of_a_hotfix_does_not_undo_its_rollback() {
     assert_prints(&node, "apply git", CONFLICT, "\"incident\"");
     assert_eq!(rule_ids(&node).len(), 2);
 
+    // Another rule set of the flow does not hide the rule's return.
+    let extra = with_third_rule(json!({ "rule_set": "extra", "flow": "pay", "rules": [] }));
+    let flow = FLOW_WITH_RULES.replace("[pay]", "[pay, extra]");
+    write_rules(&node, "git", &rules(100, 1));
+    write_files(
+        &node.folder.join("git"),
+        &[("flows/pay.yaml", &flow), ("rules/extra.yaml", &extra.to_string())],
+    );
+    assert_prints(&node, "apply git", CONFLICT, "(\"incident\"): rule hers");
+    run(&node, "apply git --prefer-folder --dry-run", 0);
+
+    std::fs::remove_file(node.folder.join("git/rules/extra.yaml")).unwrap();
+    write_rules(&node, "git", &with_third_rule(rules(100, 1)));
     run(&node, "apply git --prefer-folder", 0);
     assert_eq!(rule_ids(&node).len(), 3);
 }

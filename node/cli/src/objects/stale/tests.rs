@@ -1,5 +1,4 @@
 use serde_json::json;
-use verdict_config::{ObjectKind, ObjectName};
 
 use super::*;
 

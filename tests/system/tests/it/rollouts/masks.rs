@@ -122,8 +122,16 @@ fn harm_that_a_rollout_has_proven_is_neither_forced_nor_brought_back() {
     let mut extended = withdrawn.clone();
     let rule = json!({ "id": "new", "when": "amount > 1", "then": { "points": 1 } });
     extended["rules"].as_array_mut().unwrap().push(rule);
-    for rules in [withdrawn, extended] {
-        let changes = json!({ "changes": [put("rule_set", "limits", &rules)] });
+    let moved = json!({ "rule_set": "more", "flow": "pay", "rules": [withdrawn["rules"][0]] });
+    let mut flow = shop.wait(0, "/v1/objects/flow/pay", |_| true)["body"].take();
+    flow["rules"] = json!(["limits", "more"]);
+
+    for changes in [
+        vec![put("rule_set", "limits", &withdrawn)],
+        vec![put("rule_set", "limits", &extended)],
+        vec![put("rule_set", "more", &moved), put("flow", "pay", &flow)],
+    ] {
+        let changes = json!({ "changes": changes });
         let refused = send(&shop.cluster, 0, "/v1/changes", changes).body;
         assert!(refused["faults"].to_string().contains("withdrawn_challenger"), "{refused}");
     }
