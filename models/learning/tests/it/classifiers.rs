@@ -11,7 +11,7 @@ use verdict_labels::origin::{LabelOrigin, Stratum};
 use verdict_learning::Learned;
 use verdict_learning::set::{Provenance, Selection, SetRow, TrainingSet};
 use verdict_stats::random::SeededRandom;
-use verdict_training::{TrainOptions, train};
+use verdict_training::{HeadOptions, TrainOptions, train};
 
 use crate::stream::{failures, run, set_row, task};
 
@@ -42,7 +42,7 @@ impl Traffic {
         words.join(" ")
     }
 
-    fn champion(&mut self) -> Model {
+    fn champion(&mut self, options: &TrainOptions) -> Model {
         let mut csv = "text,sector\n".to_owned();
         for class in KNOWN.iter().cycle().take(240) {
             csv += &format!("{},{class}\n", self.text([*class; 4]));
@@ -53,7 +53,7 @@ impl Traffic {
             ..DatasetOptions::default()
         };
         let data = Dataset::from_csv(csv.as_bytes(), &columns).unwrap();
-        train(&data, &TrainOptions::default(), &mut |_| ()).unwrap().model
+        train(&data, options, &mut |_| ()).unwrap().model
     }
 
     fn decide(&mut self, count: usize, topics: [&str; 4]) {
@@ -114,7 +114,7 @@ fn cells(text: String) -> ModelRow {
 /// Returns a champion, and its ordinary decisions without labels.
 fn ordinary() -> (Model, Traffic) {
     let mut traffic = Traffic::new();
-    let champion = traffic.champion();
+    let champion = traffic.champion(&TrainOptions::default());
     for class in KNOWN {
         traffic.decide(120, [class; 4]);
     }
@@ -166,9 +166,26 @@ fn a_hundred_corrections_add_a_class_that_the_champion_mistakes_for_another() {
 
 #[test]
 #[ignore = "long: trains several networks"]
+fn a_new_head_adds_a_class_and_keeps_the_others() {
+    let mut traffic = Traffic::new();
+    let head = HeadOptions { encoder: Some(crate::titles::encoder()), ..HeadOptions::default() };
+    let champion = traffic.champion(&TrainOptions { head, ..TrainOptions::default() });
+    for topic in KNOWN.into_iter().chain(["clinic"]) {
+        traffic.decide(120, [topic; 4]);
+    }
+    traffic.label(100, ["clinic"; 4], "clinic", CORRECTION);
+
+    let learned = traffic.learn(&champion, "auto");
+    assert_eq!(learned.method, LearningMethod::Head);
+    traffic.assert_knows_ordinary(promoted(&learned));
+    assert!(traffic.recall(promoted(&learned), ["clinic"; 4], "clinic") >= 0.8);
+}
+
+#[test]
+#[ignore = "long: trains several networks"]
 fn a_class_without_rows_holds_up_no_job_and_a_warm_start_keeps_it() {
     let mut traffic = Traffic::new();
-    let champion = traffic.champion();
+    let champion = traffic.champion(&TrainOptions::default());
     for class in &KNOWN[..3] {
         traffic.decide(120, [*class; 4]);
     }

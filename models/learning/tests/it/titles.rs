@@ -18,12 +18,16 @@ const TEXTS: [(&str, &str); 3] = [
     ("bank", "cash refund payment"),
 ];
 
-fn champion() -> Model {
+pub fn encoder() -> Embedder {
     let folder =
         concat!(env!("CARGO_MANIFEST_DIR"), "/../training/tests/fixtures/encoders/bert_embedding");
     let read = |name: &str| (name.to_owned(), std::fs::read(format!("{folder}/{name}")).unwrap());
     let files = ["config.json", "tokenizer.json", "model.safetensors"].map(read).into();
-    let encoder = Some(Embedder::from_files(&files).unwrap());
+    Embedder::from_files(&files).unwrap()
+}
+
+fn champion() -> Model {
+    let encoder = Some(encoder());
     let head = HeadOptions { encoder, from_titles: true, ..HeadOptions::default() };
 
     let columns = DatasetOptions {
