@@ -6,7 +6,7 @@
 //!
 //! Every node reads the stage of every run each second, so the stage comes before the JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use verdict_cluster::ClusterError;
@@ -84,6 +84,8 @@ pub struct RunCheckpoint {
 struct StoredV1 {
     design:
         Option<(ExperimentDefinition, Vec<MetricDefinition>, BTreeMap<String, LabelDefinition>)>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    class_metrics: BTreeSet<String>,
     allocated_at: TimestampMs,
     coverage: Coverage,
     history: String,
@@ -110,6 +112,7 @@ impl RunCheckpoint {
                 experiment,
                 metrics,
                 labels,
+                class_metrics: stored.class_metrics,
             }),
             allocated_at: stored.allocated_at,
             coverage: stored.coverage,
@@ -119,7 +122,9 @@ impl RunCheckpoint {
 
     /// Returns the stored form.
     pub fn encode(self) -> Result<Vec<u8>, ClusterError> {
+        let class_metrics = self.design.iter().flat_map(|design| design.class_metrics.clone());
         let stored = StoredV1 {
+            class_metrics: class_metrics.collect(),
             design: self.design.map(|design| (design.experiment, design.metrics, design.labels)),
             allocated_at: self.allocated_at,
             coverage: self.coverage,

@@ -140,6 +140,7 @@ impl Journal {
             value: OutcomeValue::from_json(&body.value)?,
             decision: Some(id.0),
             received_ms: stored.received_at.0,
+            is_random: false,
         };
         Some((body.at.unwrap_or(stored.received_at).0, event))
     }

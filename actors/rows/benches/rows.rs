@@ -51,7 +51,7 @@ fn design() -> Arc<Design> {
         "metrics": ["converted", "revenue", "wait", "share", "latency"],
     });
     let (experiment, metrics) = (from_value(experiment).unwrap(), from_value(metrics).unwrap());
-    Arc::new(Design { experiment, metrics, labels: [].into() })
+    Arc::new(Design { experiment, metrics, labels: [].into(), class_metrics: [].into() })
 }
 
 struct Bench {
@@ -104,6 +104,7 @@ impl Bench {
             value: OutcomeValue::Number(spread(64) + spread(80)),
             decision: Some(id),
             received_ms: at_ms + 61_000,
+            is_random: false,
         });
         (
             Event { unit, at_ms, kind: decision },

@@ -41,6 +41,7 @@ use tracing::Instrument;
 use verdict_config::definition::RecordMode;
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{BeginOptions, CompletedDecision, DecideRequest, Features, Session};
+use verdict_experiments::classes::class_field;
 use verdict_experiments::event::DecisionEvent;
 use verdict_journal::{Appended, DecisionId, RequestGuard};
 use verdict_supervision::pool::PoolError;
@@ -388,6 +389,9 @@ impl<'a> Decision<'a> {
             return UnitEvents::new();
         };
         let fields = self.source.experiments.fields_of(self.served.flow.name());
+        let class = decided.decision.classification.as_ref().map(|class| &*class.label);
+        let class = self.served.flow.definition().classify.is_some().then(|| class_field(class));
+
         let describe = |exposures| DecisionEvent {
             id: id.0,
             outcome: Some(decided.decision.outcome),
@@ -396,6 +400,7 @@ impl<'a> Decision<'a> {
             fields: fields
                 .iter()
                 .filter_map(|field| Some((field.name, features.number(field.slot)?)))
+                .chain(class)
                 .collect(),
             exposures,
         };

@@ -1,11 +1,11 @@
 //! The design of an experiment: its object, with the metrics and labels that it names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::definition::{
     DEFAULT_GUARDRAILS, DecisionValue, Direction, ExperimentDefinition, LabelDefinition,
-    MetricDefinition, MetricSource, MetricType,
+    LabelValue, MetricDefinition, MetricSource, MetricType,
 };
 use verdict_config::{Code, Fault, Faults};
 
@@ -19,6 +19,8 @@ pub struct Design {
     pub metrics: Vec<MetricDefinition>,
     /// The labels that the metrics read, by name.
     pub labels: BTreeMap<String, LabelDefinition>,
+    /// The names of the metrics that mean "the class was right". Each is a plain binary metric here.
+    pub class_metrics: BTreeSet<String>,
 }
 
 impl Design {
@@ -46,7 +48,32 @@ impl Design {
                 let (name, label) = all_labels.get_key_value(source.label.as_ref()?)?;
                 Some((name.clone(), (**label).clone()))
             });
-        Self { experiment, labels: labels.collect(), metrics }
+        let labels = labels.collect();
+
+        let design = Self { experiment, metrics, labels, class_metrics: BTreeSet::new() };
+        design.with_class_labels(&BTreeSet::new())
+    }
+
+    /// Marks the metrics of classes. `of_classifiers` are the labels that classifying flows name.
+    #[must_use]
+    pub fn with_class_labels(mut self, of_classifiers: &BTreeSet<&str>) -> Self {
+        for metric in &mut self.metrics {
+            let label = metric.source.label.as_ref().and_then(|name| self.labels.get(name));
+            let Some(label) = label.filter(|_| is_share_of_decisions(metric)) else { continue };
+
+            // A classifying flow may also have the label of a risk, of which nobody wants more.
+            let mut positives =
+                label.outcomes.iter().filter(|rule| rule.means == LabelValue::Positive);
+            let is_class_of_flow = of_classifiers.contains(label.label.as_str())
+                && metric.direction == Direction::Increase
+                && positives.all(|rule| rule.may_name_classes());
+
+            if is_class_of_flow || !label.has_negatives() {
+                self.class_metrics.insert(metric.metric.clone());
+                *metric = plain_binary(metric.clone());
+            }
+        }
+        self
     }
 
     /// Returns a fault for each metric and label that the design lacks, with its path in the
@@ -68,6 +95,27 @@ impl Design {
             Some(Fault::new(Code::UnknownReference, path, message))
         };
         named_metrics(&self.experiment).filter_map(check).collect()
+    }
+}
+
+/// Returns whether a metric asks for the share of the decisions that its source selects.
+fn is_share_of_decisions(metric: &MetricDefinition) -> bool {
+    let decisions =
+        MetricSource { decision: Some(DecisionValue::Outcome), ..MetricSource::default() };
+    matches!(metric.r#type, MetricType::Binary | MetricType::Mean)
+        || metric.denominator == Some(decisions)
+}
+
+/// Returns a metric as a binary one, without the options that change or select values.
+fn plain_binary(metric: MetricDefinition) -> MetricDefinition {
+    MetricDefinition {
+        r#type: MetricType::Binary,
+        denominator: None,
+        cap: None,
+        winsorize: None,
+        events_min: None,
+        covariate: None,
+        ..metric
     }
 }
 

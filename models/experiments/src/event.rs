@@ -82,7 +82,7 @@ pub struct DecisionEvent {
     pub latency_us: u32,
     /// Whether anything was degraded.
     pub degraded: bool,
-    /// The numeric fields that metrics read, by name.
+    /// The numeric fields that metrics read, by name, and [`crate::classes::class_field`].
     pub fields: Vec<(TextHash, f64)>,
     /// The exposures of this unit.
     pub exposures: Vec<Exposed>,
@@ -118,6 +118,8 @@ pub struct OutcomeEvent {
     pub decision: Option<u128>,
     /// Time of receipt. Of two outcomes with one id, the one that was received first counts.
     pub received_ms: i64,
+    /// Whether its sender chose the decision at random. Only rows read it, which have no senders.
+    pub is_random: bool,
 }
 
 /// The value of an outcome.

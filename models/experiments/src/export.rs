@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{DecisionValue, MetricDefinition, MetricSource, Outcome};
 
+use crate::classes::is_review_outcome;
 use crate::design::Design;
 use crate::event::{Event, EventKind, OutcomeValue, TextHash};
 
@@ -127,6 +128,12 @@ impl<'a> ExportSelection<'a> {
         &self.outcomes
     }
 
+    /// Reviewers' codes are not in [`Self::outcomes`], because only their flow limits their regions.
+    fn reads(&self, name: TextHash) -> bool {
+        self.outcomes.contains(&name)
+            || (!self.design.class_metrics.is_empty() && is_review_outcome(name))
+    }
+
     /// Returns the line of an event, or `None` if the experiment does not read it. The caller adds
     /// what only the record has: ids, texts, the unit and the time of recording.
     #[must_use]
@@ -154,7 +161,7 @@ impl<'a> ExportSelection<'a> {
                     })
                     .collect();
             }
-            EventKind::Outcome(outcome) if self.outcomes.contains(&outcome.name) => {
+            EventKind::Outcome(outcome) if self.reads(outcome.name) => {
                 line.kind = ExportedKind::Outcome;
                 if let OutcomeValue::Number(number) = outcome.value {
                     line.value = Some(number);

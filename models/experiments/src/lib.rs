@@ -2,6 +2,7 @@
 
 pub mod analysis;
 pub mod arrivals;
+pub mod classes;
 pub mod coverage;
 pub mod design;
 pub mod event;

@@ -3,6 +3,8 @@
 //! Maturity depends on times of decisions only, never on a value. Otherwise units with an early
 //! outcome would count before those without one.
 
+mod class_right;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -12,11 +14,14 @@ use verdict_config::definition::{
     Outcome,
 };
 
+use crate::classes::{Answer, is_review_outcome};
+use crate::design::Design;
 use crate::event::{DecisionEvent, Exposed, OutcomeEvent, OutcomeValue, TextHash};
 use crate::label::Label;
 use crate::reopenings::{is_reopening, is_withdrawn};
 use crate::row::Row;
 use crate::summary::{Arrivals, VALUE_MAX};
+use class_right::Classified;
 
 /// The due time of a value that time does not change any more.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -100,6 +105,8 @@ enum Source {
         values: Vec<OutcomeValue>,
     },
     Label(Label),
+    /// Whether the class was right, by this label and by reviewers' codes.
+    Class(Label),
     Decision {
         value: DecisionValue,
         outcomes: Vec<Outcome>,
@@ -124,12 +131,13 @@ impl Source {
     }
 
     fn label(&self) -> Option<&Label> {
-        if let Self::Label(label) = self { Some(label) } else { None }
+        if let Self::Label(label) | Self::Class(label) = self { Some(label) } else { None }
     }
 
     fn reads(&self, outcome: TextHash) -> bool {
         matches!(self, Self::Outcome { name, .. } if *name == outcome)
             || self.label().is_some_and(|label| label.reads(outcome))
+            || (matches!(self, Self::Class(_)) && is_review_outcome(outcome))
     }
 
     /// Aggregates the values from `from_ms` to `until_ms`, both included. `labels` are those of this
@@ -170,7 +178,7 @@ impl Source {
                     values.add(*at_ms, value);
                 }
             }
-            Self::Absent => {}
+            Self::Class(_) | Self::Absent => {}
         }
         values
     }
@@ -322,18 +330,22 @@ pub(crate) struct Measurement {
     /// The value before `cap`, if that has cut it.
     pub uncut: Option<f64>,
     pub covariate: Option<f64>,
+    /// The mature answer that a metric of classes judges, also without a label.
+    pub answer: Option<Answer>,
     pub arrivals: Arrivals,
     /// The next time at which the measurement changes without a new event.
     pub due_ms: i64,
 }
 
 impl Metric {
-    pub(crate) fn new(
-        metric: &MetricDefinition,
-        labels: &BTreeMap<String, LabelDefinition>,
-    ) -> Self {
-        let compile = |source| Source::new(source, labels);
-        let source = compile(&metric.source);
+    pub(crate) fn new(metric: &MetricDefinition, design: &Design) -> Self {
+        let compile = |source| Source::new(source, &design.labels);
+        let source = match compile(&metric.source) {
+            Source::Label(label) if design.class_metrics.contains(&metric.metric) => {
+                Source::Class(label)
+            }
+            source => source,
+        };
         let covariate = metric.covariate.as_ref();
         Self {
             kind: metric.r#type,
@@ -355,6 +367,10 @@ impl Metric {
     }
 
     pub(crate) fn measure(&self, unit: &Unit<'_>, now_ms: i64) -> Measurement {
+        if let Source::Class(label) = &self.source {
+            return self.measure_class(label, unit, now_ms);
+        }
+
         let first_ms = unit.first.at_ms;
         let labels = [self.source.label(), self.denominator.label()];
         let delay_ms = labels.iter().flatten().map(|label| label.mature_after_ms()).max();
@@ -393,6 +409,26 @@ impl Metric {
         let next_ms =
             lag_ms.map_or(NEVER, |lag| above.next_ms.min(below.next_ms).saturating_add(lag));
         let due_ms = if is_mature { next_ms } else { mature_ms };
-        Measurement { is_mature, pair, uncut, covariate, arrivals, due_ms }
+        Measurement { is_mature, pair, uncut, covariate, answer: None, arrivals, due_ms }
+    }
+
+    fn measure_class(&self, label: &Label, unit: &Unit<'_>, now_ms: i64) -> Measurement {
+        let classified = Classified::first(unit);
+        let decided_ms = classified.as_ref().map_or(unit.first, |first| first.exposure).at_ms;
+        let wait_ms = self.window_ms.unwrap_or(0).saturating_add(label.mature_after_ms());
+        let mature_ms = decided_ms.saturating_add(wait_ms);
+        let is_mature = wait_ms == 0 || mature_ms <= now_ms;
+
+        let answer = classified.filter(|_| is_mature).map(|first| first.answer(label));
+        let is_right = answer.and_then(|answer| answer.is_right);
+        Measurement {
+            is_mature,
+            pair: is_right.map(|is_right| (f64::from(is_right), 0.0)),
+            uncut: None,
+            covariate: None,
+            answer,
+            arrivals: self.source.arrivals(unit, NEVER),
+            due_ms: if is_mature { NEVER } else { mature_ms },
+        }
     }
 }

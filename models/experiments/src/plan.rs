@@ -27,6 +27,8 @@ pub(crate) struct MetricTest<'a> {
     pub margin: Option<f64>,
     /// Whether it is a default guardrail. That can only prevent shipping, and needs no proof to pass.
     pub is_default: bool,
+    /// Whether the metric means "the class was right".
+    pub judges_classes: bool,
 }
 
 impl MetricTest<'_> {
@@ -72,7 +74,16 @@ pub(crate) fn tests(design: &Design) -> Vec<MetricTest<'_>> {
     let test = |name: &str, role, method, margin| {
         let (position, metric) =
             design.metrics.iter().enumerate().find(|(_, metric)| metric.metric == name)?;
-        Some(MetricTest { position, metric, role, method, margin, is_default: false })
+        let judges_classes = design.class_metrics.contains(name);
+        Some(MetricTest {
+            position,
+            metric,
+            role,
+            method,
+            margin,
+            is_default: false,
+            judges_classes,
+        })
     };
     let metrics = experiment.metrics.iter().enumerate().map(|(index, name)| match index {
         0 => test(name, MetricRole::Primary, method(plan), plan.margin),

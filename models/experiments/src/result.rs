@@ -9,6 +9,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{
     AnalysisMethod, Correction, Direction, ExperimentState, MetricType,
 };
+use verdict_labels::accuracy::AccuracyRange;
 
 use crate::coverage::Coverage;
 
@@ -214,10 +215,20 @@ pub struct ArmValue {
     pub value: Option<f64>,
     /// Its standard error.
     pub standard_error: Option<f64>,
+    /// The accuracy, if the metric means "the class was right". `value` then weighs the labels.
+    #[serde(default)]
+    pub accuracy: Option<ArmAccuracy>,
     /// The posterior probability that no arm is better.
     pub probability_best: Option<f64>,
     /// The posterior mean of the distance to the best arm.
     pub expected_loss: Option<f64>,
+}
+
+/// The share of an arm's units whose class was right.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ArmAccuracy {
+    /// The estimate; `null` if it is unknown, because no random sample has labels.
+    pub range: Option<AccuracyRange>,
 }
 
 /// Sums over mature units, from which anybody can compute the tests again.

@@ -99,7 +99,7 @@ pub struct MetricCell {
     /// With `winsorize`: `sums`, split by the size of the value. With `cap`: the units above it,
     /// with their whole values. A unit that is absent here counts as exactly at the cap.
     pub by_value: SumsByValue,
-    /// For a quantile: the distribution of the values.
+    /// For a quantile: the distribution of the values. For classes: that of the kinds of answers.
     pub histogram: Histogram,
 }
 

@@ -50,7 +50,7 @@ impl CompiledDesign {
     pub(crate) fn new(design: Arc<Design>) -> Self {
         let experiment = &design.experiment;
         let run = experiment.run_id();
-        let compile = |metric| Metric::new(metric, &design.labels);
+        let compile = |metric| Metric::new(metric, &design);
         let metrics: Vec<Metric> = design.metrics.iter().map(compile).collect();
         let meaning = (MEANING, run, experiment.arms.len(), experiment.segments.len(), &metrics);
         let fingerprint = TextHash::new(&serde_json::to_string(&meaning).unwrap_or_default()).0;
@@ -162,6 +162,9 @@ fn add_unit(cell: &mut Cell, metrics: &[Metric], measurements: &[Measurement], w
         add_weighted(&mut cell.mature, u64::from(measurement.is_mature), weight);
         if let Some(covariate) = measurement.covariate {
             cell.covariate.merge(&Sums::repeated(covariate, 0.0, weight));
+        }
+        if let Some(answer) = measurement.answer {
+            cell.histogram.add(answer.number(), weight);
         }
         let Some((y, x)) = measurement.pair else { continue };
         let sums = Sums::repeated(y, x, weight);

@@ -167,6 +167,25 @@ impl Strata {
         }
     }
 
+    /// Adds `rows` equal labels, which have this weight together.
+    pub fn add_labels(
+        &mut self,
+        stratum: Stratum,
+        origin: LabelOrigin,
+        is_right: Option<bool>,
+        rows: u64,
+        weight: u64,
+    ) {
+        let mut added = Self::default();
+        added.add_label(stratum, origin, is_right, i64::try_from(weight).unwrap_or(i64::MAX));
+
+        let counts = &mut added.0[stratum as usize];
+        for labels in [&mut counts.sample, &mut counts.chosen, &mut counts.silent] {
+            labels.rows *= rows;
+        }
+        self.merge(&added);
+    }
+
     /// Adds the counts of another node or period.
     pub fn merge(&mut self, other: &Self) {
         for (own, other) in self.0.iter_mut().zip(&other.0) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use verdict_config::ObjectKind;
 use verdict_config::definition::ExperimentDefinition;
 use verdict_config::flags::AssignmentPlan;
+use verdict_experiments::classes::REVIEW_OUTCOMES;
 use verdict_experiments::design::Design;
 use verdict_experiments::event::TextHash;
 
@@ -64,8 +65,19 @@ impl<'a> Compiler<'a> {
             next.outcome_names.extend(label.outcome_names().map(str::to_owned));
             next.labels.insert(name.to_owned(), Arc::clone(label));
         }
+
+        let flows = self.flows.iter().map(|(_, served)| served.flow.definition());
+        let classifying = flows.filter(|flow| flow.classify.is_some());
+        let class_labels: BTreeSet<&str> =
+            classifying.filter_map(|flow| flow.label.as_deref()).collect();
+
         for experiment in self.experiment_objects() {
-            let design = Design::resolve((**experiment).clone(), &next.metrics, &next.labels);
+            let design = Design::resolve((**experiment).clone(), &next.metrics, &next.labels)
+                .with_class_labels(&class_labels);
+            if !design.class_metrics.is_empty() {
+                next.outcome_names.extend(REVIEW_OUTCOMES.map(str::to_owned));
+            }
+
             let before = self.experiments.designs.get(&experiment.experiment);
             let shared = before.filter(|before| ***before == design).cloned();
             let design = shared.unwrap_or_else(|| Arc::new(design));

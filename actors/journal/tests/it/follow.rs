@@ -206,6 +206,7 @@ async fn charge_back(bench: &Bench, journal: &Journal, numbers: std::ops::Range<
             value: OutcomeValue::Number(1.0),
             decision: None,
             received_ms: at_ms,
+            is_random: false,
         };
         let outcome = NewOutcome {
             id: format!("{number:04}"),

@@ -37,6 +37,7 @@ pub fn design(key: &str, metrics: &[Json]) -> Arc<Design> {
         experiment: from_value(experiment).unwrap(),
         metrics: metrics.iter().cloned().map(metric).collect(),
         labels: [("fraud", "negative"), ("reviewed", "unknown")].map(label).into(),
+        class_metrics: [].into(),
     })
 }
 
@@ -84,7 +85,8 @@ pub fn exposure(design: &Design, number: u64, at_ms: i64) -> Event {
 /// Returns an outcome `paid` of a unit.
 pub fn paid(number: u64, id: u64, value: f64, at_ms: i64) -> Event {
     let (id, name, value) = (TextHash(id), TextHash::new("paid"), OutcomeValue::Number(value));
-    let outcome = OutcomeEvent { id, name, value, decision: None, received_ms: at_ms };
+    let outcome =
+        OutcomeEvent { id, name, value, decision: None, received_ms: at_ms, is_random: false };
     Event { unit: unit(number), at_ms, kind: EventKind::Outcome(outcome) }
 }
 

@@ -172,7 +172,14 @@ mod tests {
     fn an_outcome_stays_within_the_regions_of_its_readers() {
         let name = TextHash::new("refund");
         let value = OutcomeValue::Number(1.0);
-        let outcome = OutcomeEvent { id: name, name, value, decision: None, received_ms: 1 };
+        let outcome = OutcomeEvent {
+            id: name,
+            name,
+            value,
+            decision: None,
+            received_ms: 1,
+            is_random: false,
+        };
         let reached = |routing: &RowRouting| {
             [None, Some(1), Some(2)]
                 .map(|homes| routing.select(homes, event(EventKind::Outcome(outcome))).is_some())

@@ -213,7 +213,14 @@ mod tests {
         let arrive = |names: &[&str]| {
             let outcome = |name: &&str| {
                 let (name, value) = (TextHash::new(name), OutcomeValue::Number(1.0));
-                let event = OutcomeEvent { id: name, name, value, decision: None, received_ms: 5 };
+                let event = OutcomeEvent {
+                    id: name,
+                    name,
+                    value,
+                    decision: None,
+                    received_ms: 5,
+                    is_random: false,
+                };
                 (TimestampMs(9), event)
             };
             arrivals(&definition, &names.iter().map(outcome).collect::<Vec<_>>())

@@ -23,6 +23,7 @@ impl Analysis<'_> {
                 slices,
                 value: estimate.map(|estimate| estimate.value),
                 standard_error: estimate.map(|estimate| estimate.standard_error()),
+                accuracy: estimates.arms[arm].accuracy,
                 probability_best: chance.map(|chance| chance.chance_to_win),
                 expected_loss: chance.map(|chance| chance.expected_loss),
             }
@@ -36,7 +37,8 @@ impl Analysis<'_> {
                 ..ArmComparison::default()
             };
             let undefined = self.compare(pair, &mut comparison).err();
-            ArmComparison { reason: undefined.map(|reason| reason.to_string()), ..comparison }
+            let reason = pair.missing_labels().or_else(|| undefined.map(|cause| cause.to_string()));
+            ArmComparison { reason, ..comparison }
         });
         MetricResult {
             metric: test.metric.metric.clone(),

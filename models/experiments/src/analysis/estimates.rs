@@ -4,13 +4,15 @@
 //! units with another's late ones. A weight of `1 / share` gives every arm the same mix (Hájek 1971).
 
 use verdict_config::definition::MetricType;
+use verdict_labels::accuracy::AccuracyRange;
 use verdict_stats::testing::{
     Estimate, Moments, PairedMoments, Proportion, Undefined, difference, guarded_difference,
 };
 
 use super::{Analysis, total};
+use crate::classes::Answers;
 use crate::plan::{MetricTest, UNITS_MIN, sign};
-use crate::result::UnitSums;
+use crate::result::{ArmAccuracy, UnitSums};
 use crate::summary::{Cap, Histogram, MetricCell, Selection, Sums};
 
 /// The number of events or non-events below which a rate's own variance is not trusted.
@@ -40,6 +42,7 @@ pub(super) struct Sample {
     pub estimate: Result<Estimate, Undefined>,
     /// The counts of a binary metric without weights and CUPED.
     pub proportion: Option<Proportion>,
+    pub accuracy: Option<ArmAccuracy>,
     is_binary: bool,
 }
 
@@ -72,6 +75,24 @@ impl Pair {
     pub fn difference(&self) -> Result<Estimate, Undefined> {
         let plain = difference(&self.control.estimate?, &self.arm.estimate?);
         Ok(Estimate { units: self.clock, ..plain })
+    }
+
+    /// Returns why a metric of classes has no test, if its labels are the cause.
+    pub fn missing_labels(&self) -> Option<String> {
+        self.arm.accuracy?;
+        let (Ok(control), Ok(arm)) = (self.control.estimate, self.arm.estimate) else {
+            let reason = "the accuracy is unknown without a random sample in both arms: resolve \
+                          the audits and the reviews, each with a code";
+            return Some(reason.to_owned());
+        };
+
+        (control.units.min(arm.units) < UNITS_MIN).then(|| {
+            format!(
+                "the labels of the arms are worth {} and {} random labels, and a test needs \
+                 {UNITS_MIN} in each",
+                control.units, arm.units
+            )
+        })
     }
 
     /// Returns the difference for a decision, or the reason why it cannot carry one.
@@ -157,7 +178,13 @@ impl<'a> Estimator<'a> {
             let clock = ticks.sum::<f64>().round() as u64;
             let margin = self.test.margin.filter(|_| !self.is_covariate);
             let limit = margin.map(|margin| -sign(self.test.metric.direction) * margin);
-            Pair { control: within(0, &included), arm: within(arm, &included), clock, limit }
+            let mut pair =
+                Pair { control: within(0, &included), arm: within(arm, &included), clock, limit };
+            if self.test.judges_classes {
+                let estimates = [pair.control.estimate, pair.arm.estimate];
+                pair.clock = total(estimates.iter().flatten().map(|estimate| estimate.units));
+            }
+            pair
         };
         let populated: Vec<usize> = arms.clone().filter(|arm| own[*arm].units > 0).collect();
         let shared = slices.common(&populated);
@@ -204,7 +231,8 @@ impl<'a> Estimator<'a> {
             let share = self.analysis.slices.share(slice, arm);
             Some(Part { slice, share, sums, histogram: &cell.histogram })
         });
-        parts.filter(|part| part.share > 0.0 && part.sums.count() > 0).collect()
+        let has_units = |part: &Part<'_>| part.sums.count() > 0 || part.histogram.count() > 0;
+        parts.filter(|part| part.share > 0.0 && has_units(part)).collect()
     }
 
     fn sums<'p>(&self, parts: impl Iterator<Item = &'p Part<'p>>) -> UnitSums {
@@ -222,6 +250,10 @@ impl<'a> Estimator<'a> {
     }
 
     fn sample(&self, parts: &[&Part<'_>], pooled: Option<&PairedMoments>) -> Sample {
+        if self.test.judges_classes {
+            return class_sample(parts);
+        }
+
         let sums = merge(parts.iter().copied());
         let units = sums.count();
         let is_plain = parts.windows(2).all(|two| two[0].share == two[1].share);
@@ -247,7 +279,38 @@ impl<'a> Estimator<'a> {
             estimate.units = effective.round() as u64;
             estimate.freedom = (effective - 1.0).max(1.0);
         }
-        Sample { units, estimate, proportion, is_binary }
+        Sample { units, estimate, proportion, accuracy: None, is_binary }
+    }
+}
+
+/// Returns the accuracy of an arm, with each label weighted by its origin and its slice.
+fn class_sample(parts: &[&Part<'_>]) -> Sample {
+    let mut answers = Answers::default();
+    parts.iter().for_each(|part| answers.add_slice(part.histogram, part.share));
+
+    // Unlike weights of slices make the labels worth less.
+    let units = total(parts.iter().map(|part| part.sums.count()));
+    let worth = if units == 0 { 1.0 } else { effective_units(parts) / units as f64 };
+    let widen = |range: AccuracyRange| AccuracyRange {
+        low: (range.value - (range.value - range.low) / worth.sqrt()).max(0.0),
+        high: (range.value + (range.high - range.value) / worth.sqrt()).min(1.0),
+        standard_error: range.standard_error / worth.sqrt(),
+        ..range
+    };
+    let known = answers.accuracy().map(|(range, labels)| (widen(range), labels * worth));
+
+    let estimate = known.map(|(range, labels)| Estimate {
+        value: range.value,
+        variance: range.standard_error.powi(2),
+        units: labels.round() as u64,
+        freedom: (labels - 1.0).max(1.0),
+    });
+    Sample {
+        units,
+        estimate: estimate.ok_or(Undefined::TooFewUnits),
+        proportion: None,
+        accuracy: Some(ArmAccuracy { range: known.map(|(range, _)| range) }),
+        is_binary: true,
     }
 }
 

@@ -4,7 +4,7 @@
 //! alarm in at most one of 1,000 experiments, however long these run.
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::{DecisionValue, MetricDefinition};
+use verdict_config::definition::{DecisionValue, MetricDefinition, Silence};
 use verdict_stats::testing::SAMPLE_RATIO_ALARM;
 
 use super::Analysis;
@@ -138,6 +138,9 @@ impl Analysis<'_> {
             if !self.has_arrived(position) {
                 return Some((Warning, format!("no value of {name} has ever arrived")));
             }
+            if self.tolerates_gaps(metric) {
+                return None;
+            }
             let (last, counts) = (self.last_arrival(position)?, &self.summary.health);
             let silence = counts.period.last_ms?.saturating_sub(last.quiet_since_ms?);
             let rate = self.summary.arrivals.get(position)?.count as f64 / last.exposures as f64;
@@ -159,6 +162,13 @@ impl Analysis<'_> {
             (Warning, detail)
         });
         combine(findings.chain(late).collect(), "the values of all metrics arrive")
+    }
+
+    /// Returns whether missing labels only widen a metric's range, as when reviewers go home.
+    fn tolerates_gaps(&self, metric: &MetricDefinition) -> bool {
+        let label = metric.source.label.as_ref().and_then(|name| self.design.labels.get(name));
+        self.design.class_metrics.contains(&metric.metric)
+            && label.is_some_and(|label| label.silence == Silence::Unknown)
     }
 
     /// Returns the metrics that were added after units had been exposed. Nodes collect outcomes and

@@ -63,7 +63,8 @@ impl Analysis<'_> {
         let boundary = Boundary {
             fractions: looks.taken.iter().map(|look| look.fraction).chain([fraction]).collect(),
             spending: plan::spending(plan),
-            is_brownian: !self.slices.is_weighted() && !has_lost_rows,
+            // The labels of classes do not grow in step with the units.
+            is_brownian: !self.slices.is_weighted() && !has_lost_rows && !test.judges_classes,
         };
         let bound = boundary.bound(plan.alpha);
         looks.taken.push(PlannedLook { at: self.now, units, fraction, bound });

@@ -166,6 +166,10 @@ impl Analysis<'_> {
 
     /// Runs an always-valid test, or returns the reason why a test is pending.
     fn evidence(&self, test: &MetricTest<'_>, pair: &Pair) -> Result<Evidence, String> {
+        if let Some(reason) = pair.missing_labels() {
+            return Err(reason);
+        }
+
         let difference = pair.guarded();
         if let Err(Undefined::EmptyArm | Undefined::TooFewUnits) = difference {
             let (arm, control) = (pair.arm.units, pair.control.units);

@@ -26,6 +26,7 @@ const DEGRADED: u8 = 1 << 2;
 const OUTCOME_SHIFT: u8 = 3;
 const HAS_TEXT: u8 = 1 << 2;
 const HAS_DECISION: u8 = 1 << 3;
+const IS_RANDOM: u8 = 1 << 4;
 
 const OUTCOMES: [Option<Outcome>; 6] = [
     None,
@@ -144,7 +145,8 @@ impl Writer<'_> {
 
     pub(crate) fn outcome(&mut self, at_ms: i64, outcome: &OutcomeEvent) {
         let text = if matches!(outcome.value, OutcomeValue::Text(_)) { HAS_TEXT } else { 0 };
-        self.head(OUTCOME | text | outcome.decision.map_or(0, |_| HAS_DECISION), at_ms);
+        let random = if outcome.is_random { IS_RANDOM } else { 0 };
+        self.head(OUTCOME | text | random | outcome.decision.map_or(0, |_| HAS_DECISION), at_ms);
         self.word(outcome.id.0);
         self.word(outcome.name.0);
         match outcome.value {
@@ -215,7 +217,7 @@ impl<'a> Reader<'a> {
         let at_ms = self.signed()?;
         let kind = match tag & KIND_MASK {
             DECISION => EventKind::Decision(self.decision(tag, at_ms)?),
-            OUTCOME if tag >> 4 == 0 => EventKind::Outcome(self.outcome(tag, at_ms)?),
+            OUTCOME if tag >> 5 == 0 => EventKind::Outcome(self.outcome(tag, at_ms)?),
             ERASURE if tag == ERASURE => EventKind::Erasure,
             _ => return Err(DecodeError),
         };
@@ -248,7 +250,7 @@ impl<'a> Reader<'a> {
         };
         let decision = (tag & HAS_DECISION != 0).then(|| self.id(at_ms)).transpose()?;
         let received_ms = self.signed()?.wrapping_add(at_ms);
-        Ok(OutcomeEvent { id, name, value, decision, received_ms })
+        Ok(OutcomeEvent { id, name, value, decision, received_ms, is_random: tag & IS_RANDOM != 0 })
     }
 }
 

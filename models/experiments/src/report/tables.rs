@@ -5,7 +5,7 @@ use verdict_config::definition::{Direction, MetricType};
 use super::text::{self, count, p_value, probability, words};
 use crate::plan::sign;
 use crate::result::{
-    ArmComparison, ExperimentResult, HealthCheckStatus, MetricResult, RecommendedAction,
+    ArmComparison, ArmValue, ExperimentResult, HealthCheckStatus, MetricResult, RecommendedAction,
     TestFinding,
 };
 
@@ -208,6 +208,12 @@ fn values(result: &ExperimentResult) -> Table {
             hints
                 .extend(value.map(|value| format!("{name}: {change} {}.", text::number(value, 4))));
         }
+        if metric.arms.iter().any(|arm| arm.accuracy.is_some()) {
+            hints.push(format!(
+                "{name}: the share of right classes with its 95 % range, from labels that are \
+                 weighted by why they exist. It is unknown without a random sample."
+            ));
+        }
         let largest_loss =
             metric.arms.iter().filter_map(|arm| arm.expected_loss).fold(0.0, f64::max);
         for arm in &metric.arms {
@@ -216,7 +222,7 @@ fn values(result: &ExperimentResult) -> Table {
                 name_with_direction(metric),
                 plain(&arm.arm),
                 plain(count(arm.sums.n)),
-                optional(arm.value, |value| text::level(kind, value)),
+                value_of(kind, arm),
                 optional(comparison.and_then(|each| each.relative), |lift| {
                     text::signed(100.0 * lift) + " %"
                 }),
@@ -227,6 +233,17 @@ fn values(result: &ExperimentResult) -> Table {
     }
     let head = &["metric", "arm", "units", "value", "lift", "best", "expected loss"];
     Table { title: "Values", head, rows, hints }
+}
+
+fn value_of(kind: MetricType, arm: &ArmValue) -> Cell {
+    match arm.accuracy.map(|accuracy| accuracy.range) {
+        None => optional(arm.value, |value| text::level(kind, value)),
+        Some(None) => Cell::Text("unknown".to_owned(), Tone::Warning),
+        Some(Some(range)) => {
+            let [value, low, high] = [range.value, range.low, range.high].map(|end| 100.0 * end);
+            plain(format!("{value:.1} % ({low:.1} to {high:.1})"))
+        }
+    }
 }
 
 fn segments(result: &ExperimentResult) -> Table {

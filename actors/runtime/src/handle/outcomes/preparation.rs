@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
 use verdict_journal::{DecisionId, JournalRole, KnownOutcome, NewOutcome, OutcomeState};
+use verdict_labels::origin::RANDOM_SOURCE;
 
 use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, meaning, too_many_outcomes};
 use crate::error::RuntimeError;
@@ -257,6 +258,7 @@ fn timed_outcome(input: &NewOutcomeInput, received: TimestampMs) -> Option<Timed
         value,
         decision: input.decision().map(|id| id.0),
         received_ms: received.0,
+        is_random: input.source.as_deref() == Some(RANDOM_SOURCE),
     };
     Some((input.at.unwrap_or(received), outcome))
 }

@@ -103,7 +103,8 @@ impl Node {
 
     fn report_unit(&self, unit: u128, id: u64, at_ms: i64) {
         let (id, name, value) = (TextHash(id), TextHash::new("report"), OutcomeValue::Number(1.0));
-        let event = OutcomeEvent { id, name, value, decision: None, received_ms: at_ms };
+        let event =
+            OutcomeEvent { id, name, value, decision: None, received_ms: at_ms, is_random: false };
         self.journal
             .copy_outcome(
                 UnitOutcome { unit: UnitId(unit.to_le_bytes()), at_ms, event },

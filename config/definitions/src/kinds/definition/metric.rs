@@ -101,7 +101,8 @@ pub struct MetricSource {
     /// With `outcome`: these values give 1, and all others 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<Json>,
-    /// A label. Each decision gives 1 if it is positive, and 0 if it is negative.
+    /// A label. Each decision gives 1 if it is positive, and 0 if it is negative. With a label that
+    /// names classes, the metric is the share of units whose class was right.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// A value of each decision that has an exposure to the experiment.

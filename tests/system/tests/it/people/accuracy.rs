@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_harness::story::payments::{Payment, push_arguments};
 
 use super::Team;
-use crate::experiments::support::{put, revision_of, send};
+use crate::experiments::support::{put, result_when, revision_of, send, verb};
 use crate::process::eventually;
 use crate::rollouts::support::run;
 
@@ -147,6 +147,64 @@ fn audits_measure_a_classifier_and_corrections_count_only_if_they_cover_its_deci
 
     report_classes(&team, others);
     assert_eq!(monitored_accuracy(&team, 200)["value"], 0.8);
+}
+
+#[test]
+fn an_experiment_measures_classes_by_reviews_and_a_random_sample() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let rule = |id: &str, when: &str, confidence: f64| json!({ "id": id, "when": when, "then": { "label": "54", "confidence": confidence } });
+    let rules = json!({ "rule_set": "sector", "flow": "sector",
+        "rules": [rule("sure", "size < 80", 0.95), rule("unsure", "size >= 80", 0.5)] });
+    let flow = json!({ "flow": "sector", "unit": "firm", "label": "sector",
+        "fields": { "firm": { "type": "symbol" }, "size": { "type": "int", "need": "required" } },
+        "classify": { "scheme": "sector", "rules": ["sector"], "min_confidence": 0.7 },
+        "review": { "queue": "desk" } });
+    let label = json!({ "label": "sector", "mature_after": "0s", "silence": "unknown", "outcomes": [
+        { "outcome": "true_sector", "means": "positive" },
+        { "outcome": "never_sent", "means": "negative" },
+    ]});
+    let metric = json!({ "metric": "right", "type": "mean", "source": { "label": "sector" } });
+    let experiment = json!({ "experiment": "e", "flow": "sector", "metrics": ["right"], "arms": [
+        { "name": "control", "weight": 50 },
+        { "name": "other", "weight": 50, "levels": { "medium": 300, "high": 400, "critical": 850 } },
+    ]});
+    team.put(&[
+        put("label", "sector", &label),
+        put("flow", "sector", &flow),
+        put("rule_set", "sector", &rules),
+        put("metric", "right", &metric),
+        put("experiment", "e", &experiment),
+    ]);
+    let revision = verb(&team.cluster, "e", "start");
+
+    let mut sample = Vec::new();
+    for size in 0..84 {
+        let request = json!({ "input": { "firm": format!("firm-{size}"), "size": size } });
+        let decision = team.cluster.post(0, "/v1/decisions/sector", &request, revision).unwrap();
+        sample.push(json!({ "id": format!("class-{size}"), "metric": "true_sector", "value": 54,
+            "decision_id": decision.body["decision_id"], "source": "random_sample" }));
+    }
+
+    // Reviewers see only the four unsure answers, and all are wrong.
+    team.wait_for_open(4);
+    for _ in 0..4 {
+        let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"].clone();
+        let resolve = format!("POST /v1/cases/{}:resolve", case["id"]);
+        team.ok("ann", &resolve, &json!({ "reason": "legitimate", "code": "23" }));
+    }
+    let arms_with = |labels: u64| {
+        let count = |result: &Json, arm: usize| result["metrics"][0]["arms"][arm]["n"].as_u64();
+        let has_all =
+            |result: &Json| (0..2).filter_map(|arm| count(result, arm)).sum::<u64>() == labels;
+        result_when(&team.cluster, 0, "e", has_all)["metrics"][0]["arms"].take()
+    };
+    assert_eq!(arms_with(4)[0]["accuracy"], json!({ "range": null }));
+
+    team.ok("operator", "POST /v1/outcomes", &json!({ "outcomes": &sample[..60] }));
+    for arm in arms_with(64).as_array().unwrap() {
+        assert!(arm["value"].as_f64() > Some(0.85), "{arm}");
+        assert!(arm["accuracy"]["range"]["low"].as_f64() < arm["value"].as_f64(), "{arm}");
+    }
 }
 
 #[test]
