@@ -235,9 +235,9 @@ class Node:
 
 
 class Cluster:
-    """Three members, and spare machines for other clusters."""
+    """The members, and spare machines for other clusters."""
 
-    def __init__(self, program: Path, folder: Path) -> None:
+    def __init__(self, program: Path, folder: Path, members: int = 3) -> None:
         self.program = program
         self.folder = folder
         self.store = folder / "store"
@@ -253,7 +253,7 @@ class Cluster:
 
         self.ports = reserve_ports()
         first_port = self.ports.getsockname()[1]
-        self.nodes = [Node(self, f"node-{number}", first_port + 10 * number) for number in (1, 2, 3)]
+        self.nodes = [Node(self, f"node-{number}", first_port + 10 * number) for number in range(1, members + 1)]
         self.spares: list[Node] = []
 
     def add_spare(self, name: str) -> Node:

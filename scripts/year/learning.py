@@ -4,6 +4,7 @@ import re
 from collections import Counter
 
 from .common import DAY, Json, Mismatch, eventually, expect, from_text, to_text
+from .jobs import wait_for_jobs, wait_for_rollouts
 from .scored import BROKEN_FIELD, FLOW, MODEL, ScoredFlow
 
 # The second attack has the last quarter, and needs a month for enough chargebacks and a weekly job.
@@ -17,10 +18,6 @@ BAD_DATA_ALERTS = ("data_quality", "learning_held")
 BLIND = "blind"
 # A withdrawal for latency or errors would be luck.
 BLINDNESS = ("lost_declines", "missed_rate", "the challenger reviews or declines")
-# The default of a job's `budget.time`.
-JOB_SECONDS_MAX = 3_600
-PREPARING = (None, "registered", "distributed", "validated")
-LIVE = ("shadow", "canary", "champion")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 
 
@@ -54,37 +51,15 @@ class Learning:
             self.has_warned_of_field |= any(BROKEN_FIELD in alert["summary"] for alert in warnings)
 
     def settle(self) -> None:
-        """Waits for work that takes real time, during which weeks would pass here."""
+        node = self.firm.cluster.nodes[0]
 
-        def check() -> Json:
-            jobs = self.get("/v1/learning/jobs")["jobs"]
-            expect("the jobs at work", [job for job in jobs if is_at_work(job)], [])
-            return jobs
-
-        def check_rollouts() -> None:
-            rollouts = self.get("/v1/rollouts")["rollouts"]
-            loading = [rollout for rollout in rollouts if self.is_loading(rollout)]
-            expect("the rollouts that have not begun", loading, [])
-
-            # The log rejects a step if the clock jumps between its plan and its commit.
-            for key in [rollout["rollout"] for rollout in rollouts if rollout["phase"] in LIVE]:
-                expect(f"the step of {key} that is due", self.get(f"/v1/rollouts/{key}")["next_action"], None)
-
-        for job in eventually(check, JOB_SECONDS_MAX):
+        for job in wait_for_jobs(node, MODEL):
             if job["phase"] == "failed":
                 raise Mismatch(f"the job {job['id']} has failed: {job['reason']}")
             if job["reason"] != self.jobs.get(job["id"], {}).get("reason"):
                 self.record_job(self.get(f"/v1/learning/jobs/{job['id']}"))
 
-        eventually(check_rollouts)
-
-    def is_loading(self, rollout: Json) -> bool:
-        """The cool-down after a rollback passes only with the calendar, so nothing may wait for it."""
-        if rollout["phase"] not in PREPARING:
-            return False
-
-        waits = self.get(f"/v1/rollouts/{rollout['rollout']}").get("waits", [])
-        return all(wait["kind"] != "cool_down" for wait in waits)
+        wait_for_rollouts(node, FLOW)
 
     def record_job(self, job: Json) -> None:
         self.jobs[job["id"]] = job
@@ -242,11 +217,6 @@ class Learning:
             require(days >= self.flow.maturity_days, f"the watch {rollout['rollout']} has ended after {days:.1f} days")
 
         return require(bool(completed), f"{len(completed)} have lasted until their labels were mature")
-
-
-def is_at_work(job: Json) -> bool:
-    """A job that has passed and must wait gets another reason."""
-    return job["phase"] in ("queued", "running") or job["reason"] == "the challenger has passed its gates"
 
 
 def require(holds: bool, result: str) -> str:

@@ -82,6 +82,7 @@ class Report:
         self.paged: set[str] = set()
         # The result of each check of the learning loop.
         self.learning: dict[str, str] = {}
+        self.classifier: dict[str, str] = {}
         self.ageing: dict[str, str] = {}
 
     def count_payment(self, payment: Payment, degraded: list[str]) -> None:
@@ -154,6 +155,7 @@ class Report:
             "events": self.events,
             "first_seen": self.first_seen,
             "learning": self.learning,
+            "classifier": self.classifier,
             "ageing": self.ageing,
         }
 

@@ -3,7 +3,7 @@
 import sys
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import ParamSpec
 
 from . import (
@@ -21,11 +21,14 @@ from . import (
     restores,
     shadow_mode,
     subsidiary,
+    targets,
     team,
 )
+from .businesses import INDEX, find_index
+from .classifier import Classifier
 from .common import DAY, HOUR, Mismatch, expect
 from .firm import Firm
-from .ledger import RETENTION, Payment
+from .ledger import RETENTION, Payment, read_traffic
 from .policy import check_policy
 from .scored import ScoredFlow
 
@@ -90,6 +93,9 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
 
 
 class Year:
+    CLASSIFIER_DAYS_MIN = learning.DAYS_MIN
+    SUCCESS = "decisions, outcomes, cases, windows, lists and retention equal the ledger"
+
     def __init__(self, firm: Firm, start: int, days: int, keeps_going: bool) -> None:
         self.firm = firm
         self.cluster = firm.cluster
@@ -103,16 +109,48 @@ class Year:
         self.failures: list[str] = []
         self.failures_in_a_row: Counter[str] = Counter()
 
-        has_learning = days >= learning.DAYS_MIN
-        self.learning = learning.Learning(ScoredFlow(firm, start, days), days) if has_learning else None
-        reason = "the run ended early" if has_learning else f"it needs --days {learning.DAYS_MIN} or more"
+        self.learning: learning.Learning | None = None
+        self.classifier: Classifier | None = None
+        self.plan_payments()
+        self.plan_classifier()
+
+    def plan_payments(self) -> None:
+        firm = self.firm
+        days = self.days
+
+        if days >= learning.DAYS_MIN:
+            self.learning = learning.Learning(ScoredFlow(firm, self.start, days), days)
+        reason = "the run ended early" if self.learning else f"it needs --days {learning.DAYS_MIN} or more"
         firm.report.learning = dict.fromkeys(learning.CHECKS, f"NOT RUN, {reason}")
 
         reason = "the run ended early" if days >= ageing.DAYS_MIN else f"it needs --days {ageing.DAYS_MIN} or more"
         firm.report.ageing = dict.fromkeys(ageing.CHECKS, f"NOT RUN, {reason}")
 
-    def set_up(self, payments: Iterable[Payment]) -> None:
-        self.waiting.extend(payments)
+    def plan_classifier(self) -> None:
+        index = find_index()
+        if self.days < self.CLASSIFIER_DAYS_MIN:
+            reason = f"it needs --days {self.CLASSIFIER_DAYS_MIN} or more, or --classifier-only"
+        elif not index:
+            reason = f"it needs {INDEX} in VERDICT_TESTDATA"
+        else:
+            reason = "the run ended early"
+            self.classifier = Classifier(self.firm, index, self.days)
+
+        self.firm.report.classifier = dict.fromkeys(targets.CHECKS, f"NOT RUN, {reason}")
+
+    def set_up(self) -> None:
+        self.cluster.clock.step_to(self.start - HOUR)
+        self.cluster.start()
+
+        self.set_up_payments()
+        if self.classifier:
+            self.classifier.set_up()
+
+    def set_up_payments(self) -> None:
+        folder = self.cluster.folder
+        self.cluster.nodes[0].run("demo-data", folder, f"--days={self.days}", f"--seed={self.firm.seed}")
+        self.waiting.extend(read_traffic(folder / "traffic.jsonl", self.start))
+
         team.set_up(self.firm)
         if self.learning:
             self.learning.flow.set_up()
@@ -133,9 +171,15 @@ class Year:
         return True
 
     def finish(self) -> None:
+        # A failed check of one loop must not hide the results of the other.
+        if self.classifier:
+            self.classifier.judge()
         if self.learning:
             self.attempt(self.learning.check)
             self.learning.pause()
+        if self.classifier:
+            self.attempt(self.classifier.check)
+            self.classifier.pause()
         self.run_out()
 
         # An event that never came would check nothing.
@@ -192,6 +236,9 @@ class Year:
                     self.learning.flow.pay(payment)
             firm.report.day.deciding_seconds += self.cluster.processor_seconds() - processor_seconds
 
+            if self.classifier:
+                self.classifier.send_businesses(self.day, until)
+
             self.cluster.catch_up(until)
             if until == midnight + DAY:
                 self.attempt(checks.check_records, firm.any_node(), firm.ledger, midnight)
@@ -203,6 +250,7 @@ class Year:
 
             if self.learning:
                 self.attempt(self.learning.run_events, self.day, hour)
+            self.tend_classifier(hour)
             self.attempt(firm.report.observe, self.cluster)
 
         firm.report.close_day()
@@ -215,6 +263,16 @@ class Year:
             self.attempt(merchants.check_files, firm.any_node(), firm.ledger)
             self.attempt(checks.check_backups, firm.any_node())
             self.attempt(quiet.check_quiet, self.cluster.nodes)
+
+    def tend_classifier(self, hour: int) -> None:
+        if not self.classifier:
+            return
+
+        self.attempt(self.classifier.observe_alerts, self.day)
+        self.attempt(self.classifier.settle)
+        self.attempt(self.classifier.review_cases)
+        if hour == HOURS[-1]:
+            self.classifier.close_day(self.day)
 
     def run_out(self) -> None:
         """Goes on without payments, until the last chargeback has come and the last record has expired."""
@@ -229,6 +287,9 @@ class Year:
             if self.learning:
                 self.attempt(self.learning.settle)
                 self.learning.flow.report_chargebacks()
+            if self.classifier:
+                self.attempt(self.classifier.settle)
+                self.attempt(self.classifier.review_cases)
 
             firm.report_chargebacks()
             team.import_sanctions(firm)
