@@ -66,7 +66,7 @@ impl<'a> Compiler<'a> {
             next.labels.insert(name.to_owned(), Arc::clone(label));
         }
 
-        let flows = self.flows.iter().map(|(_, served)| served.flow.definition());
+        let flows = self.flows.values().map(|served| served.flow.definition());
         let classifying = flows.filter(|flow| flow.classify.is_some());
         let class_labels: BTreeSet<&str> =
             classifying.filter_map(|flow| flow.label.as_deref()).collect();
