@@ -71,7 +71,7 @@ impl Statistics {
         let groups = [Group::Sample, Group::Chosen, Group::Silent, Group::Mature];
         let [sample, chosen, silent, mature] = groups.map(|group| self.group(stratum, group));
 
-        let by_outcome = Outcome::ALL.into_iter().zip(self.counts.outcomes);
+        let by_outcome = Outcome::ALL.iter().copied().zip(self.counts.outcomes);
         let own = by_outcome.filter(|(outcome, _)| Stratum::of(*outcome) == stratum);
         // A decision whose window has expired matures in the open one.
         let decisions = total(own.map(|(_, count)| count)).max(mature.weight);
