@@ -162,6 +162,7 @@ pub fn run(seed: u64, days: u32, shift: f64) -> Month {
             report: &report,
             significant: &[],
             is_frozen: false,
+            learns_classes: false,
         };
         month.trigger_fired |= triggers.update(&situation).is_some();
         month.drift_alarmed |= report.drift_alarm == Some(Severity::Drift);
