@@ -284,6 +284,9 @@ async fn a_watched_folder_takes_each_import_of_a_day() {
         // Nothing orders these files, and each lacks the person of the one before.
         assert_eq!(exit_status(world.folder.path(), line) == Some(0), id == 1);
         assert_eq!(exit_status(world.folder.path(), &format!("{line} --allow-shrink")), Some(0));
+
+        // A further import of the day keeps the acceptance, which the node has not seen yet.
+        assert_eq!(exit_status(world.folder.path(), line), Some(0));
     };
 
     write(&catalogue, "lists/un.yaml", "managed_by: publisher\n");

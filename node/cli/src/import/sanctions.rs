@@ -206,7 +206,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         return Err(invalid("the files have no entry: check the download".to_owned()));
     }
     let published_at = find_latest_time(&dates, arguments.published, reading.last_generated_at);
-    let update = |before: &ListDefinition| {
+    let update = |before: &ListDefinition| -> Result<ListDefinition, Failure> {
         dismissals::link(&mut entries, before, &reading.documents);
         let mut list = ListDefinition {
             shrinks_to: arguments.allow_shrink.then_some(entries.len() as u64),
@@ -218,20 +218,20 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         };
         // Without the checksum, an approval policy judges the entries that the change removes.
         list.checksum = (!arguments.allow_older).then(|| list.compute_checksum());
-        check(arguments, &list, before).map(|()| list)
+        check(arguments, &list, before)?;
+
+        // The cluster may not have the folder's last import of this day yet, whose loss a person accepted.
+        let is_unordered = list.compare_edition(before).is_eq();
+        if arguments.out.is_some() && is_unordered && before.shrinks_to.is_some() {
+            list.shrinks_to = Some(list.entries.len() as u64);
+        }
+        Ok(list)
     };
     let (before, list);
     if let Some(out) = &arguments.out {
         let id;
         (id, before) = read_folder(out)?;
         list = update(&before)?;
-        if before.managed_by == Some(Maintainer::Publisher) {
-            notes.push(
-                "`apply` leaves a publisher's entries alone: update a cluster that has this list \
-                 with --list"
-                    .to_owned(),
-            );
-        }
         let files = write_files(&[(id, changes::to_value(&list)?)].into())?;
         let placed = files_of(out).map(|(name, path)| Some((path, files.get(&name)?.as_slice())));
         if !arguments.write.dry_run {
