@@ -17,7 +17,7 @@ use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
 pub(crate) use self::intent::ListIntent;
 pub use self::intent::{EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX};
 pub use self::order::is_new_edition;
-pub(crate) use self::order::is_outdated;
+pub(crate) use self::order::{is_outdated, repeats_replaced};
 pub(crate) use self::restore::restore_list;
 pub(crate) use self::withdrawn::find_withdrawal;
 pub use self::withdrawn::note_withdrawn;
@@ -106,8 +106,8 @@ pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change
         && catalogue.find(change.kind, &change.name).is_some_and(can_have_facts)
 }
 
-/// Puts the present facts into each file that names no maintainer, because a refusal would stop its
-/// deployment. `latest` has the history, which `base` lacks in a retry.
+/// Puts the present facts into each file that names no maintainer or is a stale clone's, because a refusal
+/// would stop its deployment. `latest` has the history, which `base` lacks in a retry.
 pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<PlanNote> {
     let mut notes = Vec::new();
     for position in 0..set.changes.len() {
@@ -127,8 +127,10 @@ pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> 
 fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<ListDefinition> {
     let wanted = ListDefinition::from_text(change.body.as_deref()?).ok()?;
     let present = stored.list().ok()?;
-    if wanted.managed_by.is_some() {
-        return None;
+    if let Some(maintainer) = wanted.managed_by {
+        let is_stale =
+            maintainer == Maintainer::Publisher && order::is_replaced(latest, stored, &wanted);
+        return is_stale.then(|| wanted.with_edition_of(&present));
     }
 
     wanted.keep_facts(&present).or_else(|| {

@@ -26,8 +26,8 @@ use kills::hold_kill;
 pub(crate) use kills::{describe_held_kills, killed_variant};
 pub use learning::{LearntNote, keep_learnt, keep_versions, shapes_learning};
 pub use listed::{
-    describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed, is_kept_list,
-    lacks_facts,
+    brings_edition, describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed,
+    is_kept_list, lacks_facts,
 };
 pub(crate) use rollouts::exported_value;
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};

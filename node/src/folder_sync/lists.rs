@@ -1,6 +1,6 @@
 //! The saved and deleted files of lists that a publisher or reviewers maintain.
 
-use verdict_cli::catalogue_dir::FolderError;
+use verdict_cli::catalogue_dir::{FolderError, brings_edition};
 use verdict_cli::merge::{WATCHED_REASON, take_edition};
 use verdict_config::catalogue::{CatalogueText, read_files};
 use verdict_config::definition::{ListDefinition, Maintainer};
@@ -71,12 +71,12 @@ pub(super) fn keep_facts(catalogue: &Catalogue, changes: &mut Vec<Change>) {
     changes.retain_mut(|change| {
         let stored = catalogue.find(change.kind, &change.name);
         let list = stored.filter(|_| change.kind == ObjectKind::List);
-        list.is_none_or(|list| keep_in_change(catalogue, change, list))
+        list.is_none_or(|list| keep_in_change(change, list))
     });
 }
 
 /// Returns whether the change still has an effect.
-fn keep_in_change(catalogue: &Catalogue, change: &mut Change, stored: &Object) -> bool {
+fn keep_in_change(change: &mut Change, stored: &Object) -> bool {
     let Ok(present) = stored.list() else { return true };
     let Some(body) = &change.body else {
         if present.has_facts() {
@@ -88,7 +88,7 @@ fn keep_in_change(catalogue: &Catalogue, change: &mut Change, stored: &Object) -
 
     // `import sanctions --out` into a watched folder is an import into its node.
     let is_edition = saved.managed_by == Some(Maintainer::Publisher)
-        && (saved.published > present.published || is_new_edition(catalogue, stored, &saved));
+        && (saved.published > present.published || brings_edition(&saved, &present));
     let Some(kept) = saved.keep_facts(&present).filter(|_| !is_edition) else { return true };
 
     if kept.entries != saved.entries {

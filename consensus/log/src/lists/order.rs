@@ -90,6 +90,46 @@ pub(super) fn is_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListD
         && (wanted.compare_edition(&present).is_lt() || was_stored(catalogue, stored, wanted))
 }
 
+/// Returns whether a file gives a later day to an edition that the list has replaced, as a copy of an old
+/// download does. With `shrinks_to`, a person has accepted the files.
+pub(crate) fn repeats_replaced(
+    catalogue: &Catalogue,
+    stored: &Object,
+    wanted: &ListDefinition,
+) -> bool {
+    let Ok(present) = stored.list() else { return false };
+    let is_undated_import = wanted.checksum.is_some() && wanted.published_at.is_none();
+    let is_later = wanted.published > present.published;
+    if !is_undated_import || !is_later || wanted.shrinks_to.is_some() {
+        return false;
+    }
+    if has_edition(&present, wanted) {
+        return false;
+    }
+
+    let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
+    let past: Vec<_> = all.take_while(|entry| entry.head.revision <= stored.revision).collect();
+    let changes: Vec<_> = past.into_iter().rev().take_while(|entry| !goes_back(entry)).collect();
+
+    let newest = Version::from(stored);
+    let is_same_edition = |version: &Version| {
+        let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
+        let earlier = text.and_then(|text| ListDefinition::read(&text).ok());
+        earlier.is_some_and(|earlier| has_edition(&earlier, wanted))
+    };
+    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+}
+
+/// Returns whether a list has the wanted entries under any date. Its checksum shows them after a patch too.
+fn has_edition(list: &ListDefinition, wanted: &ListDefinition) -> bool {
+    let redated = ListDefinition {
+        published: list.published,
+        published_at: list.published_at,
+        ..wanted.clone()
+    };
+    has_same_entries(list, wanted) || list.checksum == Some(redated.compute_checksum())
+}
+
 /// Returns whether a list has had an edition. Of two editions of one day, that one is the older.
 fn was_stored(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
     let newest = Version::from(stored);

@@ -130,3 +130,39 @@ fn a_file_of_the_same_day_delists_only_with_a_later_time() {
         assert_eq!(is_new_edition(&catalogue, stored, &file), is_new, "{file:?}");
     }
 }
+
+#[test]
+fn a_file_cannot_give_a_replaced_edition_a_later_day() {
+    for managed_by in [None, Some(Maintainer::Publisher)] {
+        let import = |day: u32, name: &str, shrinks_to: Option<u64>| {
+            let entries = json!([{ "value": name, "qualifiers": { "id": name } }]);
+            let file = json!({ "entries": entries, "published": format!("2026-03-0{day}") });
+            let mut list: ListDefinition = serde_json::from_value(file).unwrap();
+            list.managed_by = managed_by;
+            list.shrinks_to = shrinks_to;
+            list.checksum = Some(list.compute_checksum());
+            Change::put(ObjectKind::List, "l", serde_json::to_string(&list).unwrap())
+        };
+        let store = |catalogue: &Catalogue, change: Change| {
+            let id = format!("file-{}", catalogue.revision());
+            let change_set = ChangeSet::new(id, "a file", vec![change]).normalised().unwrap();
+            let at = TimestampMs(1_000);
+            let propose = Propose { change_set, author: Author::named("ann"), at };
+            let applied = apply(catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+            applied.map(|done| done.catalogue).map_err(|refusal| format!("{refusal:?}"))
+        };
+
+        let mut catalogue = Catalogue::default().at_version(CLUSTER_VERSION);
+        for (day, name) in [(1, "ann"), (2, "bo"), (3, "bo")] {
+            catalogue = store(&catalogue, import(day, name, None)).unwrap();
+        }
+        let patch = Change::patch("l", r#"{"add":[{"value":"x"}]}"#);
+        let catalogue = store(&catalogue, patch).unwrap();
+
+        let refusal = store(&catalogue, import(4, "ann", None)).err().unwrap();
+        assert!(refusal.contains("--allow-shrink"), "{refusal}");
+        assert!(store(&catalogue, import(4, "ann", Some(1))).is_ok());
+        assert!(store(&catalogue, import(4, "bo", None)).is_ok());
+        assert!(store(&catalogue, import(4, "cy", None)).is_ok());
+    }
+}

@@ -6,7 +6,9 @@ use verdict_config::{Code, Fault, Faults, ObjectKind};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::{ChangeSet, Op};
 use crate::experiments::Replaced;
-use crate::lists::{ListIntent, OLDER_EDITION_PREFIX, find_withdrawal, is_outdated};
+use crate::lists::{
+    ListIntent, OLDER_EDITION_PREFIX, find_withdrawal, is_outdated, repeats_replaced,
+};
 use crate::rollouts::written_state;
 
 /// Returns a fault for each put or delete that would undo what has happened to a list.
@@ -86,6 +88,11 @@ fn check_step(
                 "is older or has no date"
             } else if is_outdated(next, stored, after, intent.time()) {
                 "is older by its time, or repeats an edition that an import has replaced"
+            } else if !intent.is_import() && repeats_replaced(next, stored, after) {
+                let rest = "would get back an edition that it has replaced: download the files \
+                            again. If the publisher has gone back to it, import them with \
+                            --allow-shrink";
+                return Some(refuse("entries", rest));
             } else {
                 let loss = after.find_unordered_loss(&before)?;
                 let rest =

@@ -25,7 +25,20 @@ fn keep_facts(id: &ObjectId, wanted: &Json, present: &Json) -> Option<ListDefini
     if fields.into_iter().all(Json::is_null) {
         return None;
     }
-    read_list(id, wanted)?.keep_facts(&read_list(id, present)?)
+
+    let wanted = read_list(id, wanted)?;
+    let present = read_list(id, present)?;
+    wanted.keep_facts(&present).filter(|_| !brings_edition(&wanted, &present))
+}
+
+/// Returns whether the file of a publisher's list has another edition, as `import sanctions --out` wrote
+/// it, that is not older by its date. The leader compares that edition with the history.
+#[must_use]
+pub fn brings_edition(file: &ListDefinition, present: &ListDefinition) -> bool {
+    file.managed_by == Some(Maintainer::Publisher)
+        && file.checksum != present.checksum
+        && file.compare_edition(present).is_ge()
+        && file.checksum.as_ref().is_some_and(|checksum| *checksum == file.compute_checksum())
 }
 
 /// Returns the wanted list with the present entries that no file may replace, if there are any.
@@ -43,12 +56,13 @@ pub fn has_foreign_entries(id: &ObjectId, wanted: &Json, present: &Json) -> bool
     keep_facts(id, wanted, present).is_some()
 }
 
-/// Returns whether a file has an edition or entries that the cluster lacks, and that no `apply` brings.
+/// Returns whether a file has an edition or entries that the cluster lacks, and that a merge may not bring.
 /// After a restore, the file can be their only copy.
 #[must_use]
 pub fn lacks_facts(id: &ObjectId, file: &Json, present: &Json) -> bool {
-    let Some(kept) = keep_facts(id, file, present) else { return false };
     let Some(file) = read_list(id, file) else { return false };
+    let Some(present) = read_list(id, present) else { return false };
+    let Some(kept) = file.keep_facts(&present) else { return false };
     if file.published != kept.published {
         return file.published > kept.published;
     }
@@ -65,11 +79,17 @@ pub fn is_kept_list(id: &ObjectId, present: &Json) -> bool {
 }
 
 /// Removes the entries that reviewers have added to a list of theirs. They belong to one cluster.
+/// So does a publisher's edition, which replaces no other without its checksum.
 pub fn drop_reviewed_entries(id: &ObjectId, value: &mut Json) {
     let Some(list) = read_list(id, value) else { return };
     if list.managed_by == Some(Maintainer::Reviewers) {
         let samples: Vec<_> = list.entries.iter().filter(|entry| !entry.is_signed()).collect();
         value["entries"] = serde_json::json!(samples);
+    }
+    if list.managed_by == Some(Maintainer::Publisher)
+        && let Some(fields) = value.as_object_mut()
+    {
+        fields.shift_remove("checksum");
     }
 }
 
@@ -178,6 +198,29 @@ mod tests {
         let blocked = json!({ "entries": [{ "value": "m3" }], "managed_by": "reviewers" });
         assert!(lacks_facts(&id, &blocked, &empty));
         assert!(!lacks_facts(&id, &empty, &blocked));
+    }
+
+    #[test]
+    fn a_publishers_list_takes_only_a_newer_import_from_a_file() {
+        let id = Change::delete(ObjectKind::List, "l").object().unwrap();
+        let import = |day: &str| {
+            let entry = json!({ "value": day, "qualifiers": { "id": "1" } });
+            let mut file =
+                json!({ "entries": [entry], "published": day, "managed_by": "publisher" });
+            file["checksum"] = json!(read_list(&id, &file).unwrap().compute_checksum());
+            file
+        };
+        let present = import("2026-03-02");
+        let mut edited = import("2026-03-03");
+        edited["entries"][0]["value"] = json!("a sample");
+
+        assert_eq!(hold_listed(&id, &import("2026-03-03"), &present), None);
+        assert!(hold_listed(&id, &import("2026-03-01"), &present).is_some());
+        assert!(hold_listed(&id, &edited, &present).is_some());
+
+        let mut promoted = import("2026-03-03");
+        drop_reviewed_entries(&id, &mut promoted);
+        assert!(hold_listed(&id, &promoted, &present).is_some());
     }
 
     #[test]
