@@ -78,7 +78,7 @@ pub enum FlagCommand {
         /// Name of the flag.
         #[arg(add = completion::object_names(ObjectKind::Flag))]
         name: String,
-        /// Variant to serve; default: the flag's `killVariant`, or else its default variant.
+        /// Variant to serve; default: the flag's `killVariant`, a variant that is `false`, or else its default variant.
         #[arg(long, value_name = "VARIANT", add = completion::variant_names("kill"))]
         variant: Option<String>,
         /// Apply the flag's own rules again.
@@ -154,8 +154,7 @@ fn kill(
     }
     let object = changes::read(client, ObjectKind::Flag, name)?;
     let flag: Flag = changes::value(&object)?;
-    let for_kills = flag.kill_variant.as_str().filter(|name| flag.variants.contains_key(*name));
-    let variant = variant.or(for_kills);
+    let variant = variant.or_else(|| flag.find_off_variant());
     let is_named = variant.is_some();
     let variant = variant.or(flag.default_variant.as_deref()).ok_or_else(|| {
         Failure::new(format!(
@@ -227,7 +226,7 @@ impl Effect {
         let warning = if is_disabled {
             Some(format!(
                 "the kill has no effect while {name} is disabled: applications use their fallback, and \
-                 rules behind the flag run. Enable it with `verdict admin flag toggle {name}`"
+                 a flow's switches stay on. Enable it with `verdict admin flag toggle {name}`"
             ))
         } else if changes_nothing {
             Some(format!("nothing changes: {name} gives {variant} to everybody already; {choice}"))
@@ -258,6 +257,13 @@ impl Effect {
 impl Flag {
     fn variant_names(&self) -> Vec<&str> {
         self.variants.keys().map(String::as_str).collect()
+    }
+
+    /// Returns the variant that turns the flag off. The console proposes the same one.
+    fn find_off_variant(&self) -> Option<&str> {
+        let named = self.kill_variant.as_str().filter(|name| self.variants.contains_key(*name));
+        let false_variant = self.variants.iter().find(|(_, value)| value.as_bool() == Some(false));
+        named.or_else(|| false_variant.map(|(name, _)| name.as_str()))
     }
 
     fn require_variant(&self, variant: &str) -> Result<(), Failure> {
@@ -328,6 +334,20 @@ mod tests {
         assert_eq!(effect.warning.is_some(), warning.is_some(), "{effect:?}");
         let text = effect.warning.clone().unwrap_or_default();
         assert!(text.contains(warning.unwrap_or_default()), "{effect:?}");
+    }
+
+    #[test]
+    fn a_kill_without_a_variant_turns_the_flag_off() {
+        let find = |variants: Json, kill_variant: Json| {
+            let flag = json!({ "variants": variants, "killVariant": kill_variant });
+            let flag: Flag = serde_json::from_value(flag).unwrap();
+            flag.find_off_variant().map(str::to_owned)
+        };
+        let boolean = json!({ "yes": true, "no": false });
+        assert_eq!(find(boolean.clone(), Json::Null).as_deref(), Some("no"));
+        assert_eq!(find(boolean.clone(), json!("gone")).as_deref(), Some("no"));
+        assert_eq!(find(boolean, json!("yes")).as_deref(), Some("yes"));
+        assert_eq!(find(json!({ "old": "a", "new": "b" }), Json::Null), None);
     }
 
     #[test]
