@@ -66,7 +66,7 @@ impl FolderSync {
     }
 
     /// Returns a put for each saved file that differs from the catalogue, and a delete for each
-    /// deleted file.
+    /// deleted file. A killed flag stays.
     fn list_saves(&self, folder: &CatalogueText, catalogue: &Catalogue) -> Vec<Change> {
         let mut changes = Vec::new();
         for (id, file) in folder.objects.iter().filter(|(_, file)| self.is_saved(file)) {
@@ -82,7 +82,16 @@ impl FolderSync {
 
         for object in catalogue.objects().filter(|object| has_files(object.id.kind)) {
             let id = &object.id;
-            if self.agreed.contains_key(&id.to_string()) && !folder.objects.contains_key(id) {
+            if !self.agreed.contains_key(&id.to_string()) || folder.objects.contains_key(id) {
+                continue;
+            }
+
+            // As with `apply --prune`: without the flag, applications would use their fallback.
+            let is_killed = id.kind == ObjectKind::Flag
+                && object.json().is_ok_and(|flag| flag[KILL_FIELD].is_string());
+            if is_killed {
+                tracing::warn!(object = %id, "a killed flag is not deleted: lift the kill first");
+            } else {
                 changes.push(Change::delete(id.kind, id.name.as_str()).expecting(object.revision));
             }
         }
@@ -208,12 +217,10 @@ fn find_place(
         return is_later.then(|| "the whole flag".to_owned());
     };
 
-    let earlier: Json = serde_json::from_slice(before.body.as_ref()?).ok()?;
     if saved.is_null() {
-        let is_killed_since =
-            present[KILL_FIELD].is_string() && earlier[KILL_FIELD] != present[KILL_FIELD];
-        return is_killed_since.then(|| KILL_FIELD.to_owned());
+        return None;
     }
+    let earlier: Json = serde_json::from_slice(before.body.as_ref()?).ok()?;
 
     // The folder may return to an earlier value at a place that only its own saves have changed.
     let after = entry.after.as_ref().and_then(|after| after.body.as_ref());

@@ -252,6 +252,43 @@ async fn a_file_that_was_saved_during_the_upgrade_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleting_a_killed_flag_with_its_rule_applies_and_keeps_the_kill() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let mut folder = sync(&world);
+    let put_flag = async |request_id: &str, body: &serde_json::Value| {
+        let change = json!({ "kind": "flag", "name": "trial", "op": "put", "body": body });
+        let set = json!({ "request_id": request_id, "why": "a test", "changes": [change] });
+        assert_eq!(world.post("/v1/changes", set).await.status, 200);
+    };
+
+    let flag = json!({ "state": "ENABLED", "variants": { "on": true, "off": false }, "defaultVariant": "on" });
+    write(&catalogue, "flags/shop.flagd.json", &json!({ "flags": { "trial": flag } }).to_string());
+    let mut rules = write_rules(&world, &[("large", "amount > 1"), ("bad", "amount > 2")]);
+    rules["rules"][1]["flag"] = json!("trial");
+    write(&catalogue, "rules/extra.yaml", &rules.to_string());
+    folder.synchronise().await.unwrap();
+    assert!(stored_rules(&world).contains("trial"));
+
+    let mut killed = flag.clone();
+    killed["off"] = json!("off");
+    put_flag("kill", &killed).await;
+    folder.synchronise().await.unwrap();
+
+    std::fs::remove_file(catalogue.join("flags/shop.flagd.json")).unwrap();
+    write_rules(&world, &[("large", "amount > 1")]);
+    let synced = folder.synchronise().await.unwrap();
+    assert!(!stored_rules(&world).contains("bad"), "{synced:?}");
+    let stored = world.handle.log().catalogue();
+    assert_eq!(stored.find(ObjectKind::Flag, "trial").unwrap().json().unwrap()["off"], "off");
+
+    put_flag("undo", &flag).await;
+    write_rules(&world, &[("large", "amount > 3")]);
+    let synced = folder.synchronise().await.unwrap();
+    assert!(stored_rules(&world).contains("amount > 3"), "{synced:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stale_file_neither_lifts_a_kill_nor_deletes_a_later_flag() {
     let world = World::start(|_| {}).await;
     let catalogue = world.folder.path().join("catalogue");
@@ -276,10 +313,8 @@ async fn a_stale_file_neither_lifts_a_kill_nor_deletes_a_later_flag() {
     killed["off"] = json!("off");
     put_flag("basket", &killed).await;
     folder.synchronise().await.unwrap();
-    for stale in [json!({ "basket": flag }), json!({})] {
-        save(stale);
-        assert_refused(folder.synchronise().await.unwrap(), "flag kill basket --undo");
-    }
+    save(json!({ "basket": flag }));
+    assert_refused(folder.synchronise().await.unwrap(), "flag kill basket --undo");
 
     save(json!({ "basket": killed }));
     put_flag("later", &flag).await;
