@@ -28,18 +28,22 @@ pub(super) fn find(
     let changes = reconciled.changes.iter();
     let mut found: Vec<LaterChange> =
         changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect();
-    found.extend(find_moved_rules(client, comparison, &reconciled.changes));
+
+    // `examine` has found the rules that return in their own rule set.
+    let to_added = |change: &Change| AddedRules::new(change, |id| comparison.stored(id));
+    let sets = reconciled.changes.iter().filter_map(to_added).collect();
+    let is_moved = |id: &ObjectId, entry: &HistoryEntry| entry.name != id.name.as_str();
+    found.extend(find_rolled_back_rules(client, sets, is_moved));
     found
 }
 
-/// Returns the rollbacks whose rules return in another rule set of the same flow.
-fn find_moved_rules(
+/// Returns the rollbacks that removed some of the added rules from a rule set of the same flow.
+/// `counts` selects among them, by the rule set that adds the rules.
+pub(super) fn find_rolled_back_rules(
     client: &dyn History,
-    comparison: &Comparison<'_>,
-    changes: &[Change],
+    mut sets: Vec<AddedRules>,
+    counts: impl Fn(&ObjectId, &HistoryEntry) -> bool,
 ) -> Vec<LaterChange> {
-    let to_added = |change: &Change| AddedRules::new(change, |id| comparison.stored(id));
-    let mut sets: Vec<AddedRules> = changes.iter().filter_map(to_added).collect();
     let mut found = Vec::new();
     if sets.is_empty() {
         return found;
@@ -58,8 +62,7 @@ fn find_moved_rules(
         let after = entry.after.as_ref().map(|version| &version.body);
         for set in &mut sets {
             let places = set.take_removed(&before.body, after);
-            let is_moved = entry.name != set.id().name.as_str();
-            if is_moved && entry.restores.is_some() && !places.is_empty() {
+            if counts(set.id(), entry) && entry.restores.is_some() && !places.is_empty() {
                 let mut change = LaterChange::new(set.id(), entry, places, true);
                 change.is_undone = true;
                 found.push(change);

@@ -219,6 +219,27 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     let shown = operator.run(&["rules", "show", "extra"]);
     assert_eq!(shown["body"]["rules"].as_array().unwrap().len(), 4, "{shown}");
     assert_eq!(shown["body"]["rules"][0]["when"], "name == 'n3'");
+
+    // A rollout does not bring a rolled-back rule back either, but it may try a corrected one.
+    let write_condition = |condition: &str| {
+        let mut body = shown["body"].clone();
+        body["rules"][0]["when"] = json!(condition);
+        std::fs::write(&file, format!("{body:#}")).unwrap();
+    };
+    let is_rollout_refused = |options: &[&str]| {
+        let create = ["rollout", "create", "again", "--flow", "merchant_onboarding", "--dry-run"];
+        let arguments = [&create[..], &["--rules", "extra.yaml"], options].concat();
+        let result = operator.run_with(&operator.key, &arguments);
+        let message = format!("{}{}", result.stdout, result.stderr);
+        result.code == Some(3) && message.contains("That change is a rollback")
+    };
+    write_condition("name == 'harmful'");
+    operator.run(&["rules", "publish", "extra.yaml", "--overwrite"]);
+    operator.run(&["rollback", "--to", &shown["revision"].to_string()]);
+    assert!(is_rollout_refused(&[]));
+    assert!(!is_rollout_refused(&["--overwrite"]));
+    write_condition("name == 'corrected'");
+    assert!(!is_rollout_refused(&[]));
 }
 
 #[test]
