@@ -1,4 +1,4 @@
-//! What a classifier's sample adds to the evidence: the origin of its label, and a changed class.
+//! The part of a classifier's sample in the evidence: the origin of its label, and a changed class.
 
 use verdict_journal::{ArmResult, ClassChange, RolloutSample};
 use verdict_labels::origin::{LabelOrigin, Stratum};
