@@ -194,9 +194,9 @@ impl Changes<'_> {
                     let find = move |core: &RuntimeCore| Ok(flags::find_warnings(core, &changes));
                     check.findings.extend(self.handle.blocking("check", find).await?);
                 }
-                let catalogue = log.catalogue();
-                check.findings.extend(withdrawn_challengers(&catalogue, &proposal.change_set));
-                check.findings.extend(outside::shortened_holds(self.core, &catalogue, changes));
+                check
+                    .findings
+                    .extend(withdrawn_challengers(&log.catalogue(), &proposal.change_set));
                 check.findings.extend(watches::forced_watch(&proposal.change_set));
                 return Ok(CheckedProposal { fresh: true, check, ..CheckedProposal::default() });
             }
@@ -345,7 +345,6 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.refuse(&put);
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
         report.findings.extend(tested_rules::find(&catalogue, &change_set.changes));
-        report.findings.extend(outside::shortened_holds(core, &catalogue, &change_set.changes));
         report.findings.extend(watches::forced_watch(&change_set));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if let Some(state) = &compilation.state {

@@ -3,7 +3,7 @@
 use verdict_config::definition::HoldDefinition;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, Object};
 use crate::experiments::Replaced;
 
 /// The most holds. Every node reads all of them once a second.
@@ -11,11 +11,26 @@ pub const HOLDS_MAX: usize = 10_000;
 
 /// Returns the faults of the holds that a change set puts.
 pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
-    let fault = |(position, id): (usize, &ObjectId)| {
+    let fault = |(position, (id, before)): (usize, (&ObjectId, Option<&Object>))| {
         let hold = next.get(id).filter(|_| id.kind == ObjectKind::Hold)?.parse().ok()?;
-        Some(check_hold(next, &hold, replaced.author)?.under(&format!("changes[{position}].body")))
+        let fault = check_hold(next, &hold, replaced.author).or_else(|| check_end(&hold, before?));
+        Some(fault?.under(&format!("changes[{position}].body")))
     };
-    replaced.touched.iter().enumerate().filter_map(fault).collect()
+    replaced.iter().enumerate().filter_map(fault).collect()
+}
+
+/// A unit has one hold, so a short one for a dispute would end that of an investigation.
+fn check_end(hold: &HoldDefinition, before: &Object) -> Option<Fault> {
+    let present: HoldDefinition = before.parse().ok()?;
+    if hold.until >= present.until {
+        return None;
+    }
+
+    let message = format!(
+        "the unit has a longer hold, until {}, which {} placed ({}): keep it, or release it first",
+        present.until, present.author, present.reason
+    );
+    Some(Fault::new(Code::InvalidValue, "until", message))
 }
 
 fn check_hold(next: &Catalogue, hold: &HoldDefinition, author: &str) -> Option<Fault> {

@@ -83,7 +83,25 @@ fn a_unit_is_shown_held_released_and_erased() {
     assert_eq!((&held["hold"]["active"], &held["decisions"]), (&json!(true), &view["decisions"]));
 
     let shorter = json!({"unit": UNIT, "reason": "dispute", "until": "2998-01-01T00:00:00Z"});
-    assert_eq!(node.post("/v1/holds", &shorter).json()["faults"][0]["code"], "VD0618");
+    assert_eq!(node.post("/v1/holds", &shorter).json()["faults"][0]["code"], "VD0104");
+
+    // Of two holds at the same time, the longer one stays.
+    for number in 0..10 {
+        let unit = format!("card-in-parallel-{number}");
+        let place = |reason: &str, until: &str| {
+            node.post("/v1/holds", &json!({"unit": unit, "reason": reason, "until": until})).json()
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| place("investigation", "2999-01-01T00:00:00Z"));
+            scope.spawn(|| place("dispute", "2998-01-01T00:00:00Z"));
+        });
+
+        let listed = node.get(&format!("/v1/holds?unit={unit}")).json();
+        assert_eq!(listed["holds"][0]["reason"], "investigation");
+        let release = ["decisions", "--url", &node.address, "release", &unit];
+        assert!(run(&node.folder, KEY, &release).status.success());
+    }
+
     let shorten =
         ["decisions", "--url", &node.address, "hold", UNIT, "--for=2w", "--reason=appeal"];
     assert_eq!(run(&node.folder, KEY, &shorten).status.code(), Some(3));

@@ -1,16 +1,13 @@
 //! The checks of a change for lists of names, Valkey and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
-use verdict_config::definition::{
-    HoldDefinition, ListDefinition, ListPatch, Maintainer, RolloutDefinition,
-};
+use verdict_config::definition::{ListDefinition, ListPatch, Maintainer, RolloutDefinition};
 use verdict_config::time::DAY_MS;
-use verdict_config::{Code, Fault, Field, FromText, ObjectKind};
+use verdict_config::{Code, Fault, Field, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Op};
 use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
-use crate::holds::is_active;
 
 /// Returns a fault for each list that gets a date in the future. Every real edition would be older.
 pub(super) fn future_editions(
@@ -121,31 +118,6 @@ pub(super) fn dropped_duties(
         }
     }
     findings
-}
-
-/// Returns a finding for each legal hold that replaces a longer one. A unit has one hold, so a short
-/// one for a dispute would end that of an investigation.
-pub(super) fn shortened_holds(
-    core: &RuntimeCore,
-    catalogue: &Catalogue,
-    changes: &[Change],
-) -> Vec<ObjectFinding> {
-    let finding_of = |change: &Change| {
-        let stored = catalogue.find(ObjectKind::Hold, &change.name)?;
-        let present: HoldDefinition = stored.parse().ok()?;
-        let wanted = HoldDefinition::from_text(change.body.as_deref()?).ok()?;
-        if wanted.until >= present.until || !is_active(&*core.log, &present) {
-            return None;
-        }
-
-        let message = format!(
-            "the unit has a longer hold, until {}, which {} placed ({}): keep it, or release it first",
-            present.until, present.author, present.reason
-        );
-        let path = "until".to_owned();
-        Some(ObjectFinding::new(stored.id.clone(), "legal_retention_shortened", path, message))
-    };
-    changes.iter().filter(|change| change.kind == ObjectKind::Hold).filter_map(finding_of).collect()
 }
 
 /// Returns whether the label of a flow needs more than some days to mature.
