@@ -18,7 +18,7 @@ use examples::RowNote;
 /// The rows of the short span, which finds a broken text. Fewer rows are not judged.
 pub const SHORT_ROWS: u64 = 100;
 /// The rows of the long span. With older blocks of several nodes, it reaches about 1,000 rows back.
-const LONG_ROWS: u64 = 800;
+pub const LONG_ROWS: u64 = 800;
 /// The rows of a new block.
 const BLOCK_ROWS: u64 = 25;
 /// The newest blocks, which cover the short span. Older ones join into blocks of [`SHORT_ROWS`].
@@ -99,6 +99,12 @@ impl RecentRows {
     #[must_use]
     pub fn last_at(&self) -> Option<TimestampMs> {
         self.blocks.last().map(|block| block.last_at)
+    }
+
+    /// Returns the number of rows.
+    #[must_use]
+    pub fn rows(&self) -> u64 {
+        self.blocks.iter().map(|block| block.rows.rows()).fold(0, u64::saturating_add)
     }
 
     fn join_older_blocks(&mut self) {

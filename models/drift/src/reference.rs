@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::cell::other_spellings;
 use verdict_config::kinds::definition::{ProfileSource, ProfileValue};
-use verdict_config::model::{ColumnKind, ModelManifest};
+use verdict_config::model::{ColumnKind, ModelManifest, ModelValue};
 
 use crate::cells::{Census, OUTPUTS, OutputReader, distinct};
 use crate::profile::is_valid_baseline;
@@ -63,6 +63,8 @@ pub(crate) struct Series {
     pub positions: BTreeMap<String, usize>,
     /// The numbers that the profile names, ascending. Every frequent one is among them.
     pub numbers: Vec<f64>,
+    /// Whether it is a text of which only the sums of lengths may be kept.
+    pub is_hidden: bool,
 }
 
 impl Series {
@@ -89,7 +91,7 @@ impl Series {
         let steps = profile.distribution.iter().flat_map(|it| it.steps().map(|step| step.0));
         let ends = profile.distribution.iter().flat_map(|it| it.range());
         let numbers = distinct(edges.chain(steps).chain(ends));
-        Self { name: name.to_owned(), kind, role, profile, positions, numbers }
+        Self { name: name.to_owned(), kind, role, profile, positions, numbers, is_hidden: false }
     }
 }
 
@@ -152,24 +154,53 @@ impl Reference {
         }
     }
 
-    /// Returns the reference without some input columns, such as sensitive ones. Callers pass their
-    /// cells as missing. Rows then seem to repeat more often, so duplicates are not checked.
+    /// Hides the values of some input columns, such as sensitive ones. Only the lengths of a hidden
+    /// text are compared, and nothing of another column. Callers pass each of their cells through
+    /// [`Self::mask`]. Rows then seem to repeat more often, so duplicates are not checked.
     #[must_use]
-    pub fn without_columns(mut self, names: &[&str]) -> Self {
-        let is_hidden =
-            |at: &usize| self.column_names.get(*at).is_some_and(|it| names.contains(&it.as_str()));
-        let hidden: Vec<usize> = (0..self.column_names.len()).filter(is_hidden).collect();
-        if hidden.is_empty() {
+    pub fn with_hidden_columns(mut self, names: &[&str]) -> Self {
+        let is_named = |name: &String| names.contains(&name.as_str());
+        if !self.column_names.iter().any(is_named) {
             return self;
         }
-        self.inputs.retain(|at| !hidden.contains(at));
-        self.series.retain(|it| !it.role.is_input() || !names.contains(&it.name.as_str()));
         self.profile.duplicate_share = None;
-        let list =
-            Vec::from_iter(hidden.iter().map(|at| self.column_names[*at].as_str())).join(", ");
-        self.id ^= siphasher::sip::SipHasher13::new().hash(list.as_bytes());
-        self.notes.push(format!("not compared, because excluded from monitoring: {list}"));
+
+        let mut texts = Vec::new();
+        for series in &mut self.series {
+            if series.role == FeatureKind::Text && is_named(&series.name) {
+                series.is_hidden = true;
+                series.profile.words = None;
+                texts.push(series.name.clone());
+            }
+        }
+        if !texts.is_empty() {
+            let list = texts.join(", ");
+            self.id ^=
+                siphasher::sip::SipHasher13::new().hash(format!("lengths:{list}").as_bytes());
+            self.notes.push(format!("only lengths are compared, because sensitive: {list}"));
+        }
+
+        let mut others = self.column_names.clone();
+        others.retain(|name| is_named(name) && !texts.contains(name));
+        if !others.is_empty() {
+            self.inputs.retain(|at| !others.contains(&self.column_names[*at]));
+            self.series.retain(|series| !series.role.is_input() || !others.contains(&series.name));
+            let list = others.join(", ");
+            self.id ^= siphasher::sip::SipHasher13::new().hash(list.as_bytes());
+            self.notes.push(format!("not compared, because excluded from monitoring: {list}"));
+        }
         self
+    }
+
+    /// Returns what may be counted of a hidden column's cell: asterisks for a text, or else nothing.
+    #[must_use]
+    pub fn mask(&self, position: usize, cell: &ModelValue) -> ModelValue {
+        match cell {
+            ModelValue::Text(text) if self.inputs.contains(&position) => {
+                ModelValue::Text("*".repeat(text.chars().count()))
+            }
+            _ => ModelValue::Missing,
+        }
     }
 
     /// Returns a hash of the profile, the columns and the labels. It is equal on all nodes.

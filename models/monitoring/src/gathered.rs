@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use verdict_config::TimestampMs;
-use verdict_config::model::ModelValue;
 use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{
-    Baseline, DriftReport, LiveRow, Profile, RecentRows, Reference, Severity, Thresholds, compare,
+    Baseline, DriftReport, LiveRow, Profile, RecentRows, Reference, ReferenceSource, Severity,
+    Thresholds, compare,
 };
 use verdict_labels::enforcement::unenforced_note;
 
@@ -36,7 +36,7 @@ pub struct ReportedModel {
     pub key: ModelKey,
     /// Its labels.
     pub classes: Vec<Name>,
-    /// Its reference for drift, without the hidden columns.
+    /// Its reference for drift, which hides the same columns.
     pub reference: Reference,
     /// Positions of the columns that a flow marks as sensitive.
     pub hidden: Vec<usize>,
@@ -49,11 +49,11 @@ impl ReportedModel {
         Subject::Model(self.key.clone(), self.reference.id())
     }
 
-    /// Adds a row for drift. Hidden cells go first, because even a hash of them could be guessed.
+    /// Adds a row for drift. It masks hidden cells first, because even their hash could be guessed.
     pub fn observe(&self, windows: &mut Windows, flow: &Name, row: LiveRow<'_>) {
         let mut values = row.values.to_vec();
-        for (_, cell) in values.iter_mut().enumerate().filter(|(at, _)| self.hidden.contains(at)) {
-            *cell = ModelValue::Missing;
+        for (at, cell) in values.iter_mut().enumerate().filter(|(at, _)| self.hidden.contains(at)) {
+            *cell = self.reference.mask(at, cell);
         }
         // The vector of a text reveals much of the text.
         let embedding = row.embedding.filter(|_| self.hidden.is_empty());
@@ -201,6 +201,7 @@ impl Gathered {
         report.detections.sort_by_key(|detection| detection.at);
         self.add_drift(&mut report, &model.reference);
         self.add_alarm(&mut report, &model.reference);
+        report.health.rows = self.rows_since_restart(&report, &model.reference);
         report.health = self.health(&report, model);
         report
     }
@@ -282,6 +283,13 @@ impl Gathered {
             outside_share: alarm.outside_share,
             ..ModelHealth::default()
         };
+    }
+
+    /// Returns the number of the newest rows, which begin anew with each version. An alert does not
+    /// wait for them if the model has no traffic, or if somebody has accepted that as the reference.
+    fn rows_since_restart(&self, report: &ModelMonitoring, reference: &Reference) -> Option<u64> {
+        let has_traffic = report.by.version.values().any(|version| version.requests > 0);
+        (has_traffic && reference.source() != ReferenceSource::Live).then(|| self.recent.rows())
     }
 
     /// Returns the sliding window of a query for this model as a reference profile.

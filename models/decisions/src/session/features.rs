@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use verdict_config::Value;
 use verdict_config::flags::Enrolment;
-use verdict_config::model::ModelRow;
+use verdict_config::model::{ColumnKind, ModelRow, ModelValue};
 
 use super::{DecisionInputs, Session, Windows};
 use crate::dependencies::ModelInterface;
 use crate::flow::{CompiledFlow, FlowColumn};
 
-/// The columns of a decision. It gives no access to sensitive ones, because an erasure cannot
+/// The columns of a decision. It gives no access to sensitive values, because an erasure cannot
 /// reach what an observer has copied; only the unit of an enrolment may be one. Clones share the values.
 #[derive(Clone)]
 pub struct Features(pub(super) Arc<DecisionInputs>, pub(super) Arc<Windows>);
@@ -53,12 +53,23 @@ impl Features {
         self.0.input_open.len() + self.0.input_sensitive.len()
     }
 
-    /// Returns the model with this content hash, and its row. Sensitive cells are missing.
+    /// Returns the model with this content hash, and its row. A sensitive text has an asterisk for
+    /// each character, so that monitoring detects a truncation. Other sensitive cells are missing.
     #[must_use]
     pub fn open_row(&self, content_hash: &str) -> Option<(&ModelInterface, ModelRow)> {
         let mut models = self.0.flow.models.values();
         let model = models.find(|model| *model.interface.content_hash == *content_hash)?;
-        Some((&model.interface, model.row(|column| self.open_value(column))))
+
+        let mut row = model.row(|column| self.open_value(column));
+        for (cell, read) in row.iter_mut().zip(&model.columns) {
+            if read.column.is_sensitive
+                && read.kind == ColumnKind::Text
+                && let Some(Value::Text(text)) = self.1.value(&self.0, &read.column)
+            {
+                *cell = ModelValue::Text("*".repeat(text.chars().count()));
+            }
+        }
+        Some((&model.interface, row))
     }
 
     /// Returns the unit and its enrolment for each run that the decision is in; nothing for a test.

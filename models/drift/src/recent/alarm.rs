@@ -8,6 +8,8 @@
 //!
 //! A problem of a span must go on in the next shorter one, so it ends soon after its fix.
 
+use verdict_config::model::ModelRow;
+
 use super::examples::{ColumnNotes, TextNote};
 use super::new_texts::{Shift, Signs};
 use super::{LONG_ROWS, RecentRows, SHORT_ROWS};
@@ -125,6 +127,34 @@ impl RecentRows {
     }
 }
 
+impl Reference {
+    /// Returns whether about [`SHORT_ROWS`] rows have enough absent, empty or shorter texts for an alert.
+    #[must_use]
+    pub fn finds_broken_texts(&self, rows: &[ModelRow]) -> bool {
+        let mut counts = Accumulator::new(self);
+        for row in rows {
+            counts.observe(self, row, None);
+        }
+
+        let Ok((_, checks)) = measure(self, &counts, &Thresholds::default()) else { return false };
+        checks.iter().any(|check| {
+            self.is_broken_text(check) && check.finding.serious && check.rise >= SHORT_CHANGE_MIN
+        })
+    }
+
+    /// Returns the position of a text column among the reference's series.
+    fn text_position(&self, column: &str) -> Option<usize> {
+        let mut series = self.series.iter();
+        series.position(|series| series.role == FeatureKind::Text && series.name == column)
+    }
+
+    fn is_broken_text(&self, check: &Check) -> bool {
+        matches!(check.finding.problem, Problem::MissingRate | Problem::Shorter)
+            && check.rise > 0.0
+            && self.text_position(&check.finding.column).is_some()
+    }
+}
+
 struct Evidence<'a> {
     reference: &'a Reference,
     recent: &'a RecentRows,
@@ -157,24 +187,12 @@ impl Evidence<'_> {
         InputProblems { drifted, findings }
     }
 
-    /// Returns the position of a text column among the reference's series.
-    fn text_position(&self, column: &str) -> Option<usize> {
-        let mut series = self.reference.series.iter();
-        series.position(|series| series.role == FeatureKind::Text && series.name == column)
-    }
-
-    fn is_broken_text(&self, check: &Check) -> bool {
-        matches!(check.finding.problem, Problem::MissingRate | Problem::Shorter)
-            && check.rise > 0.0
-            && self.text_position(&check.finding.column).is_some()
-    }
-
     /// Returns the text columns that have many absent, empty or shorter texts in the long span.
     fn broken_texts(&self) -> Vec<&str> {
         let checks = self.short.checks.iter().chain(&self.long.checks);
         let frequent =
             checks.filter(|check| check.finding.serious && check.rise >= EXPLAINING_CHANGE_MIN);
-        let broken = frequent.filter(|check| self.is_broken_text(check));
+        let broken = frequent.filter(|check| self.reference.is_broken_text(check));
         let mut columns: Vec<&str> = broken.map(|check| check.finding.column.as_str()).collect();
 
         for (position, series) in self.reference.series.iter().enumerate() {
@@ -208,7 +226,7 @@ impl Evidence<'_> {
         };
 
         let short = (self.short.checks.iter())
-            .filter(|check| self.is_broken_text(check))
+            .filter(|check| self.reference.is_broken_text(check))
             .filter(|check| holds(check, &self.short, SHORT_CHANGE_MIN));
         let long =
             (self.long.checks.iter()).filter(|check| holds(check, &self.short, LONG_CHANGE_MIN));
@@ -227,7 +245,10 @@ impl Evidence<'_> {
     /// Adds examples to the finding of a broken text, and separates empty texts from absent ones.
     fn with_examples(&self, check: &Check) -> Finding {
         let finding = check.finding.clone();
-        let position = self.text_position(&finding.column).filter(|_| self.is_broken_text(check));
+        let position = self
+            .reference
+            .text_position(&finding.column)
+            .filter(|_| self.reference.is_broken_text(check));
         let Some(position) = position else { return finding };
 
         let notes = ColumnNotes::new(&self.recent.notes, position);

@@ -28,7 +28,12 @@ pub struct RowNote {
 pub enum TextNote {
     Absent,
     Empty,
-    Present { characters: usize, unknown_tenths: usize },
+    Present {
+        characters: usize,
+        unknown_tenths: usize,
+    },
+    /// A sensitive text. No erasure would reach a length beside its decision's ID, so it has none.
+    Hidden,
 }
 
 impl TextNote {
@@ -36,6 +41,9 @@ impl TextNote {
         let Some(ModelValue::Text(text)) = value else { return Self::Absent };
         if text.is_empty() {
             return Self::Empty;
+        }
+        if series.is_hidden {
+            return Self::Hidden;
         }
 
         let words = series.profile.words.as_ref();
@@ -85,12 +93,14 @@ impl<'a> ColumnNotes<'a> {
         self.highest(|_, text| (text == wanted).then_some(0.0))
     }
 
-    /// Returns the decisions whose texts are nearest to a length, and not longer.
+    /// Returns the decisions whose texts are nearest to a length, and not longer. Of hidden texts it
+    /// returns the newest.
     pub fn not_longer_than(&self, limit: f64) -> Vec<String> {
         self.highest(|_, text| match text {
             TextNote::Present { characters, .. } => {
                 Some(characters as f64).filter(|length| *length <= limit)
             }
+            TextNote::Hidden => Some(0.0),
             _ => None,
         })
     }
@@ -101,6 +111,7 @@ impl<'a> ColumnNotes<'a> {
             TextNote::Present { unknown_tenths, .. } => {
                 Some(unknown_tenths as f64 / 10.0 - f64::from(note.confidence))
             }
+            TextNote::Hidden => Some(-f64::from(note.confidence)),
             _ => None,
         })
     }

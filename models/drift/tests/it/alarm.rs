@@ -150,6 +150,19 @@ fn three_tenths_of_new_kinds_are_named_within_1000_rows_by_words_or_by_answers()
 }
 
 #[test]
+fn a_block_of_rows_is_broken_if_many_of_its_texts_are() {
+    let Cluster { reference, mut random, .. } = Cluster::of_texts(1);
+    let mut is_broken = |upstream: fn(String) -> ModelValue| {
+        let rows = Vec::from_iter((0..100).map(|_| vec![upstream(text(&mut random, 'w'))]));
+        reference.finds_broken_texts(&rows)
+    };
+
+    assert!(!is_broken(Text));
+    assert!(is_broken(|_| Missing));
+    assert!(is_broken(|text| Text(text.chars().take(8).collect())));
+}
+
+#[test]
 fn healthy_texts_raise_nothing_also_if_they_repeat() {
     let mut cluster = Cluster::of_texts(3);
     let popular = Vec::from_iter((0..600).map(|_| text(&mut cluster.random, 'w')));

@@ -202,7 +202,7 @@ fn merged_windows_are_bounded_and_agree_with_the_exact_comparison() {
         assert!((sketched.ks.unwrap().statistic - exact.ks.unwrap().statistic).abs() < 0.028);
     }
     assert!((named(&report, "x").wasserstein.unwrap() - 0.5).abs() < 0.06);
-    let other = Accumulator::new(&reference.without_columns(&["shop"]));
+    let other = Accumulator::new(&reference.with_hidden_columns(&["shop"]));
     assert_eq!(merged.merge(&other), Err(DriftError::OtherReference));
 }
 
@@ -211,7 +211,7 @@ fn a_frozen_window_replaces_the_profile_of_the_folder_also_if_there_is_none() {
     let shifted = |seed| mapped(rows(seed, 20_000), 0, |x| x + 9.0);
     let mut manifest = manifest(&columns(), &Profile::of_rows(&columns(), &rows(1, 500)));
     for _ in 0..2 {
-        let old = Reference::of_model(&manifest, None).without_columns(&["amount"]);
+        let old = Reference::of_model(&manifest, None).with_hidden_columns(&["amount"]);
         assert_eq!(window(&old, &rows(1, 9)).freeze(&old), Err(DriftError::TooFewRows(9, 100)));
         let profile = window(&old, &shifted(2)).freeze(&old).unwrap().to_json();
         assert!(profile["columns"].get("amount").is_none());

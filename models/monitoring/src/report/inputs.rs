@@ -1,7 +1,7 @@
 //! The texts of the alerts about a model's inputs. They name columns and problems, but no values and
 //! no figures: an alert leaves the cluster, and each new text would be a write to the log.
 
-use verdict_drift::{Finding, Problem};
+use verdict_drift::{Finding, LONG_ROWS, Problem, SHORT_ROWS};
 
 use super::ModelHealth;
 
@@ -20,6 +20,8 @@ pub struct InputCondition {
     /// A phrase for the other columns that drift.
     drift: Option<String>,
     is_lingering: bool,
+    /// See [`ModelHealth::rows`].
+    rows: Option<u64>,
 }
 
 impl InputCondition {
@@ -37,7 +39,15 @@ impl InputCondition {
         if !new.is_empty() && known.len() < EXTENDED_BYTES_MAX {
             return Some(format!("{}; earlier: {known}", new.join("; ")));
         }
-        (self.is_lingering || !phrases.is_empty()).then(|| known.to_owned())
+        let goes_on = self.is_lingering || !phrases.is_empty() || self.lacks_rows_for(known);
+        goes_on.then(|| known.to_owned())
+    }
+
+    /// Returns whether a new version has too few rows to show that an alert's problem has ended.
+    fn lacks_rows_for(&self, summary: &str) -> bool {
+        let names_new_texts = summary.contains(Problem::NewTexts.describe());
+        let rows_min = if names_new_texts { LONG_ROWS } else { SHORT_ROWS };
+        self.rows.is_some_and(|rows| rows < rows_min)
     }
 }
 
@@ -72,12 +82,14 @@ impl ModelHealth {
             drift: (!drifted.is_empty())
                 .then(|| format!("inputs drift: {}{more}", drifted.join(", "))),
             is_lingering: !self.lingering.drifted.is_empty(),
+            rows: self.rows,
         };
         let quality = InputCondition {
             name: "data_quality",
             problems: phrases(&broken),
             drift: None,
             is_lingering: !self.lingering.findings.iter().all(is_new_texts),
+            rows: self.rows,
         };
         [drift, quality]
     }

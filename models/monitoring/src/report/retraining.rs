@@ -24,6 +24,9 @@ pub struct ModelHealth {
     /// The share of the newest rows with a new category or a number outside the reference's range.
     #[serde(skip)]
     pub outside_share: Option<f64>,
+    /// The number of the newest rows, if they may show too little to end an alert of an earlier version.
+    #[serde(skip)]
+    pub rows: Option<u64>,
     /// Each measure that has a baseline and enough recent rows, whether it fell or not.
     pub losses: Vec<Loss>,
     /// The estimated accuracy if the model only guesses on rows outside its reference. It is present

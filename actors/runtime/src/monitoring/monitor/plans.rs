@@ -122,7 +122,7 @@ impl Plans {
         let hidden = hidden_columns(&self.state, interface);
         let names: Vec<&str> = hidden.iter().map(|at| &*interface.columns[*at].name).collect();
         let reference =
-            Reference::of_model(&stored.manifest, profile.as_ref()).without_columns(&names);
+            Reference::of_model(&stored.manifest, profile.as_ref()).with_hidden_columns(&names);
         let (key, classes) = (key_of_model(interface), interface.labels.clone());
         let model = Arc::new(ReportedModel { key, classes, reference, hidden });
         self.models.insert(interface.name.as_str().into(), Arc::clone(&model));
