@@ -88,16 +88,32 @@ const showValue = (value: number | null | undefined, scale: Scale): string =>
 const showDifference = (value: number | null | undefined, scale: Scale): string =>
   value == null ? NONE : signed(value * scale.factor) + scale.difference;
 
+/** An arm's value. An accuracy has its range, or is unknown without a random sample. */
+function ArmValue({ of, scale }: { of?: Api["ArmValue"]; scale: Scale }): VNode {
+  if (!of?.accuracy) return <>{showValue(of?.value, scale)}</>;
+  const { range } = of.accuracy;
+  if (!range) return <Badge word="unknown" />;
+  return (
+    <>
+      {percent(range.value)}
+      <br />
+      <small>
+        {percent(range.low)} to {percent(range.high)}
+      </small>
+    </>
+  );
+}
+
 function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
   const rows = result.metrics.flatMap((metric) =>
     metric.comparisons.map((compared) => {
-      const valueOf = (arm: string): number | null | undefined => metric.arms.find((it) => it.arm === arm)?.value;
-      const control = valueOf(result.control);
+      const [ofControl, ofArm] = [result.control, compared.arm].map((arm) => metric.arms.find((it) => it.arm === arm));
+      const control = ofControl?.value;
       // The advice rests on this interval, and the chart ends with it.
       const interval = compared.test?.ci;
       const [low, high] = control && interval ? interval.map((end) => Number(end) / Math.abs(control)) : [];
       const scale = scaleOf(metric);
-      return { metric, compared, scale, control, value: valueOf(compared.arm), interval, low, high };
+      return { metric, compared, scale, ofControl, ofArm, interval, low, high };
     }),
   );
   const reach = Math.min(
@@ -122,8 +138,8 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
             </>
           ),
         ],
-        ["Control", (row) => showValue(row.control, row.scale), "number"],
-        ["Arm", (row) => showValue(row.value, row.scale), "number"],
+        ["Control", (row) => <ArmValue of={row.ofControl} scale={row.scale} />, "number"],
+        ["Arm", (row) => <ArmValue of={row.ofArm} scale={row.scale} />, "number"],
         [
           "Lower or higher than the control",
           ({ low, high, compared }) =>
