@@ -5,9 +5,12 @@
 
 use std::path::Path;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
 use serde_json::{Map, json};
 use verdict_actors::Handle;
+use verdict_config::definition::{ProfileSource, ProfileValue};
+use verdict_config::model::{ModelColumn, ModelValue};
+use verdict_drift::Profile;
 use verdict_supervision::clock::now;
 
 use super::jobs::{POLL_INTERVAL, start_job};
@@ -23,6 +26,8 @@ const MARK: &str = "generated-directory";
 const FIRST_ENTRIES: usize = 1_500;
 /// Their sectors are reported in batches of this size.
 const BATCH_ENTRIES: usize = 100;
+/// The entries of the model's reference profile.
+const PROFILED_ENTRIES: usize = 5_000;
 
 const FLOW_TEXT: &str = "\
 flow: trade_directory
@@ -88,6 +93,11 @@ async fn start_turn(shop: &mut Shop, dir: &Path, folder: &Path) -> Result<()> {
     let add = |file: String, text: &str| {
         catalogue::add(folder, &file, text).map_err(|failure| anyhow!("{failure:?}"))
     };
+    let model = shop.runtime.serving().models.get(MODEL).cloned();
+    let model = model.context("the catalogue lacks the model")?;
+    let profile = serde_json::to_string(&describe_entries(&model.columns))?;
+    add(format!("profiles/{}.json", model.content_hash), &profile)?;
+
     add("labels/sector.yaml".to_owned(), LABEL_TEXT)?;
     add(format!("flows/{FLOW}.yaml"), FLOW_TEXT)?;
     while !shop.runtime.serving().flows.contains_key(FLOW) {
@@ -108,6 +118,15 @@ async fn start_turn(shop: &mut Shop, dir: &Path, folder: &Path) -> Result<()> {
     Ok(std::fs::write(dir.join(MARK), "")?)
 }
 
+/// Returns a reference profile of generated entries. The model's own profile describes real texts,
+/// from which the generated ones would drift at once.
+fn describe_entries(columns: &[ModelColumn]) -> ProfileValue {
+    let entries = businesses(SEED + 1).take(PROFILED_ENTRIES);
+    let rows = Vec::from_iter(entries.map(|(description, _)| vec![ModelValue::Text(description)]));
+    let profile = Profile::of_rows(columns, &rows).to_json();
+    ProfileValue { model: MODEL.to_owned(), source: ProfileSource::File, profile }
+}
+
 /// Classifies a business, and plans the editor's sector as its outcome.
 async fn enter(shop: &mut Shop, description: String, sector: &str) {
     let input = Map::from_iter([
@@ -116,5 +135,31 @@ async fn enter(shop: &mut Shop, description: String, sector: &str) {
     ]);
     if let Some(decided) = shop.decide(FLOW, input).await {
         shop.plan(&decided.decision_id, "true_sector", json!(sector), now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::model::ModelManifest;
+    use verdict_drift::{InputProblems, LiveRow, RecentRows, Reference, Thresholds};
+
+    use super::*;
+
+    #[test]
+    fn the_entries_differ_from_the_profile_of_the_model_but_not_from_that_of_the_directory() {
+        let text = include_str!("../../../demo/models/industry/model.json");
+        let manifest: ModelManifest = serde_json::from_str(text).unwrap();
+        let problems = |profile: Option<&ProfileValue>| {
+            let reference = Reference::of_model(&manifest, profile);
+            let mut recent = RecentRows::default();
+            for (description, _) in businesses(SEED).take(FIRST_ENTRIES) {
+                let values = [ModelValue::Text(description)];
+                recent.observe(&reference, &LiveRow { values: &values, ..LiveRow::default() });
+            }
+            recent.judge(&reference, &[], &Thresholds::default()).unwrap().proven
+        };
+
+        assert_ne!(problems(None), InputProblems::default());
+        assert_eq!(problems(Some(&describe_entries(&manifest.columns))), InputProblems::default());
     }
 }

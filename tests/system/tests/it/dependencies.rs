@@ -102,8 +102,8 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "node",
         "actors admin api automation backoff blobs cli cluster compiler config consensus \
-         decisions disk engines experiment-runs history jobs journal links people records server stats \
-         store supervision tables",
+         decisions disk drift engines experiment-runs history jobs journal links people records server \
+         stats store supervision tables",
     ),
     (
         "server",
