@@ -1,6 +1,8 @@
 //! The steps of a job that only the classifier of a flow has: its methods, new classes and its profile.
 
 use verdict_config::definition::{LearningDefinition, LearningMethod};
+use verdict_config::model::{ModelManifest, ModelRow};
+use verdict_drift::{Reference, SHORT_ROWS};
 use verdict_engines::engine::Classifier;
 use verdict_engines::model::highest;
 use verdict_engines::{Model, NeuralError};
@@ -62,6 +64,11 @@ pub(super) fn describe_traffic(
 ) -> Result<Model, NeuralError> {
     let fits = |row: &&SetRow| !is_from_file(row) && model.prepare(&table.cells(row)).is_ok();
     let stored: Vec<&SetRow> = traffic.rows.iter().copied().filter(fits).collect();
+
+    // If nearly all texts of the span are like that, they are the usual ones.
+    let healthy = without_broken_texts(table.champion, &stored, |row| table.cells(row));
+    let reserved = healthy.iter().filter(|row| table.is_reserved(row)).count();
+    let stored = if reserved >= PROFILED_ROWS_MIN { healthy } else { stored };
     let outputs = table.predict(&model, &stored)?;
 
     let mut rows = Vec::new();
@@ -81,4 +88,47 @@ pub(super) fn describe_traffic(
 
     let unlearnt = table.labelled(&unlearnt);
     Ok(with_unlearnt_profile(model, &table.labelled(&rows), &unlearnt, &unlearnt_outputs))
+}
+
+/// Leaves out the periods in which many texts were absent, empty or truncated. In a profile they
+/// would hide that problem, and the healthy texts would drift after its fix.
+fn without_broken_texts<T: Copy>(
+    champion: &ModelManifest,
+    rows_by_time: &[T],
+    cells: impl Fn(T) -> ModelRow,
+) -> Vec<T> {
+    let reference = Reference::of_model(champion, None);
+
+    let mut healthy = Vec::new();
+    for block in rows_by_time.rchunks(SHORT_ROWS as usize).rev() {
+        let rows: Vec<ModelRow> = block.iter().copied().map(&cells).collect();
+        if !reference.finds_broken_texts(&rows) {
+            healthy.extend_from_slice(block);
+        }
+    }
+    healthy
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::model::{ColumnKind, ModelColumn, ModelTask, ModelValue};
+    use verdict_drift::Profile;
+
+    use super::*;
+
+    #[test]
+    fn a_profile_leaves_out_the_period_of_a_truncation() {
+        let text = |length: usize| vec![ModelValue::Text("a".repeat(length))];
+        let usual = |number: usize| text(20 + number % 25);
+        let columns = vec![ModelColumn { name: "note".into(), kind: ColumnKind::Text }];
+        let profile = Profile::of_rows(&columns, &Vec::from_iter((0..500).map(usual)));
+        let mut champion = ModelManifest::new(ModelTask::Classification, "ngram_mlp", columns);
+        champion.reference_profile = Some(profile.to_json());
+
+        let numbers = Vec::from_iter(0..500);
+        let cells = |number| if (200..400).contains(&number) { text(12) } else { usual(number) };
+        let healthy = without_broken_texts(&champion, &numbers, cells);
+
+        assert_eq!(healthy, Vec::from_iter((0..200).chain(400..500)));
+    }
 }
