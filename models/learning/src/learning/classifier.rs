@@ -126,7 +126,8 @@ mod tests {
         champion.reference_profile = Some(profile.to_json());
 
         let numbers = Vec::from_iter(0..500);
-        let cells = |number| if (200..400).contains(&number) { text(12) } else { usual(number) };
+        let cells =
+            |number: usize| if (200..400).contains(&number) { text(12) } else { usual(number) };
         let healthy = without_broken_texts(&champion, &numbers, cells);
 
         assert_eq!(healthy, Vec::from_iter((0..200).chain(400..500)));
