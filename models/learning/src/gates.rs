@@ -20,7 +20,7 @@ use verdict_training::row_hash;
 use crate::error::LearningError;
 use crate::origins::Origins;
 use crate::report::{measured, result, round};
-use crate::rows::{Row, Scores, Table};
+use crate::rows::{Row, Scores, Table, total_weight};
 use crate::split::Split;
 pub use classes::ClassTrial;
 pub use decisions::{Backtest, Rivals};
@@ -37,6 +37,9 @@ const FLIP_RATE_SLACK: f64 = 0.25;
 /// The share of a measure that a model may lose before it learns the test rows. Two fits differ so.
 const TOLERATED_LOSS: f64 = 0.03;
 const TOLERATED_LOSS_SMALL_TEST: f64 = 0.1;
+/// The rise of a classifier's Brier score on all decisions that is always tolerated. On confident
+/// answers both scores are nearly 0, so a share of the champion's would allow nothing.
+const TOLERATED_RISE: f64 = 0.01;
 /// The test rows of each label from which a useful model clearly beats a constant.
 const PROOF_ROWS_MIN: u64 = 100;
 /// The chance that a model of random labels seems to rank them.
@@ -125,20 +128,58 @@ impl Trial<'_> {
         let [new, old] =
             [&scored, &self.champion].map(|scored| brier_losses(&scored.test, &self.split.test));
         let rises = subtract(&new, &old);
+        let weighted = &self.weigh_test();
         let mut gates = vec![
             result("finite", true, format!("The outputs of {rows} rows are probabilities.")),
-            self.judge_champion([&new, &old]),
-            self.judge_base_rate(&new, &scored),
-            self.judge_calibration(&scored),
+            self.judge_on_all_decisions(self.judge_champion([&new, &old]), [&new, &old], weighted),
+            self.judge_base_rate(&new, &scored, weighted),
+            self.judge_calibration(&scored, weighted),
             self.judge_inversion(),
         ];
         if !self.table.set.is_for_classifier() {
             gates.push(self.judge_forgetting(&scored));
         }
         gates.extend(self.judge_detection(&scored));
-        gates.extend(self.judge_unseen(&rises));
-        gates.extend(self.slices.iter().map(|column| self.judge_slice(*column, &rises)));
+        gates.extend(self.judge_unseen(&rises, weighted));
+        gates.extend(self.slices.iter().map(|column| self.judge_slice(*column, &rises, weighted)));
         gates
+    }
+
+    /// Returns the test rows. Those of a classifier are weighted by the origins of their labels.
+    fn weigh_test(&self) -> Vec<Row<'_>> {
+        if self.table.set.is_for_classifier() {
+            Origins::new(self.table).weigh(&self.split.test)
+        } else {
+            self.split.test.clone()
+        }
+    }
+
+    /// A classifier's labels are mostly hard cases, so a gain on them can hide a loss on all decisions.
+    /// The audits are too few to prove a gain, so they only must not prove a loss.
+    fn judge_on_all_decisions(
+        &self,
+        mut on_labels: GateResult,
+        [new, old]: [&[f64]; 2],
+        weighted: &[Row<'_>],
+    ) -> GateResult {
+        if !self.table.set.is_for_classifier() {
+            return on_labels;
+        }
+
+        let gain = mean(&subtract(old, new), weighted);
+        let [least, most] = gain.interval(2.0 * (1.0 - self.limits.confidence));
+        let tolerated = (self.tolerated_loss() * mean(old, weighted).value).max(TOLERATED_RISE);
+        let limit = self.limits.gain_min.unwrap_or(0.0).min(-tolerated);
+
+        let detail = format!(
+            "With the labels weighted by their origins, the gain is {least:+.4} to {most:+.4}, and \
+             must reach {limit:+.4}."
+        );
+        if on_labels.passed && most < limit {
+            return measured(result(&on_labels.name, false, detail), most, Some(limit));
+        }
+        on_labels.detail = format!("{} {detail}", on_labels.detail);
+        on_labels
     }
 
     /// A challenger that learns the test rows afterwards knows more than its test can show. By
@@ -151,7 +192,12 @@ impl Trial<'_> {
     }
 
     /// Compares with the constant forecast that was known before the test: the earlier label shares.
-    fn judge_base_rate(&self, new: &[f64], challenger: &Scored) -> GateResult {
+    fn judge_base_rate(
+        &self,
+        new: &[f64],
+        challenger: &Scored,
+        weighted: &[Row<'_>],
+    ) -> GateResult {
         let test = &self.split.test;
         let tested: BTreeSet<u128> = test.iter().map(|row| row.stored.decision).collect();
         // A classifier's labels may all be corrections to one class.
@@ -161,16 +207,22 @@ impl Trial<'_> {
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
         let constant: Vec<f64> = test.iter().map(|row| brier_loss(&shares, row.class)).collect();
 
+        let on_labels = self.judge_constant([new, &constant], challenger);
+        self.judge_on_all_decisions(on_labels, [new, &constant], weighted)
+    }
+
+    fn judge_constant(&self, [new, constant]: [&[f64]; 2], challenger: &Scored) -> GateResult {
         // Titles alone beat a constant, unless the labels are random.
         if self.is_refitted && self.is_small() && !self.split.corrects_titles {
-            return self.judge_loss("base_rate", [new, &constant]);
+            return self.judge_loss("base_rate", [new, constant]);
         }
 
         // A model that ranks nothing can win by a luckier constant, so it must win by a margin.
+        let test = &self.split.test;
         let auc = measures::mean_auc(&challenger.test, test, &self.table.counts(test));
         let ranks = auc.is_some_and(|auc| lower_bound(auc, RANKING_ALPHA) > 0.5);
-        let margin = if ranks { 0.0 } else { TOLERATED_LOSS * mean(&constant, test).value };
-        self.judge_gain("base_rate", [new, &constant], round(margin).unwrap_or(0.0))
+        let margin = if ranks { 0.0 } else { TOLERATED_LOSS * mean(constant, test).value };
+        self.judge_gain("base_rate", [new, constant], round(margin).unwrap_or(0.0))
     }
 
     fn is_small(&self) -> bool {
@@ -213,19 +265,18 @@ impl Trial<'_> {
         measured(result(rival, least > margin, detail), least, Some(margin))
     }
 
-    fn judge_calibration(&self, challenger: &Scored) -> GateResult {
+    fn judge_calibration(&self, challenger: &Scored, weighted: &[Row<'_>]) -> GateResult {
         let positive = self.table.positive_class();
-        let [new, old] = [challenger, &self.champion].map(|scored| {
-            measures::excess_calibration_error(&scored.test, &self.split.test, positive)
-        });
+        let [new, old] = [challenger, &self.champion]
+            .map(|scored| measures::excess_calibration_error(&scored.test, weighted, positive));
         let allowed = self.limits.calibration_max;
         let mut detail = format!(
             "The calibration error beyond chance is {new:.4}. It may reach the champion's \
              {old:.4}, or gates.calibration_max of {allowed}."
         );
         let mut limit = allowed.max(old);
-        if self.split.corrects_titles || self.split.learns_answers {
-            let noise = CALIBRATION_NOISE / (self.split.test.len() as f64).sqrt();
+        if self.split.corrects_titles || self.table.set.is_for_classifier() {
+            let noise = CALIBRATION_NOISE / count_effective(weighted).sqrt();
             detail += &format!(" The size of the test adds {noise:.4}.");
             limit += noise;
         }
@@ -313,7 +364,7 @@ impl Trial<'_> {
     }
 
     /// Judges the test rows whose unit and inputs the challenger has not seen, if it has seen any.
-    fn judge_unseen(&self, rises: &[f64]) -> Option<GateResult> {
+    fn judge_unseen(&self, rises: &[f64], weighted: &[Row<'_>]) -> Option<GateResult> {
         let Split { train, calibration, test, .. } = self.split;
         let hash = |row: &Row<'_>| row_hash(&self.table.input(row), 0);
         let seen = || train.iter().chain(calibration);
@@ -336,10 +387,10 @@ impl Trial<'_> {
             return Some(result("unseen", true, detail));
         }
         let group = Group { name: "new units with new inputs".to_owned(), rows };
-        Some(self.judge_groups("unseen", &[group], rises))
+        Some(self.judge_groups("unseen", &[group], rises, weighted))
     }
 
-    fn judge_slice(&self, column: usize, rises: &[f64]) -> GateResult {
+    fn judge_slice(&self, column: usize, rises: &[f64], weighted: &[Row<'_>]) -> GateResult {
         let query = &self.table.set.manifest.query;
         let mut groups = slices::group(&self.split.test, column);
         // A column may take its value from a field of another name, so any column could be one.
@@ -348,13 +399,24 @@ impl Trial<'_> {
                 group.name = format!("number {rank} by size");
             }
         }
-        self.judge_groups(&format!("slice:{}", query.columns[column].name), &groups, rises)
+        self.judge_groups(
+            &format!("slice:{}", query.columns[column].name),
+            &groups,
+            rises,
+            weighted,
+        )
     }
 
     /// Fails if the loss in a group is significantly above the tolerated one (Bonferroni).
-    fn judge_groups(&self, name: &str, groups: &[Group], rises: &[f64]) -> GateResult {
+    fn judge_groups(
+        &self,
+        name: &str,
+        groups: &[Group],
+        rises: &[f64],
+        weighted: &[Row<'_>],
+    ) -> GateResult {
         let measure = |group: &Group| {
-            let pair = |row: &usize| (rises[*row], self.split.test[*row].weight);
+            let pair = |row: &usize| (rises[*row], weighted[*row].weight);
             let rise = weighted_mean(group.rows.iter().map(pair));
             (lower_bound(rise, SLICE_ALPHA / groups.len() as f64), rise.value)
         };
@@ -379,6 +441,11 @@ impl Trial<'_> {
 pub fn is_clearly_better(new: &Scores, old: &Scores, rows: &[Row<'_>]) -> bool {
     let gains = subtract(&brier_losses(old, rows), &brier_losses(new, rows));
     lower_bound(mean(&gains, rows), CHOICE_ALPHA) > 0.0
+}
+
+/// Returns the number of equal rows that measure as precisely as these weighted ones (Kish 1965).
+fn count_effective(rows: &[Row<'_>]) -> f64 {
+    total_weight(rows).powi(2) / rows.iter().map(|row| row.weight.powi(2)).sum::<f64>()
 }
 
 fn subtract(left: &[f64], right: &[f64]) -> Vec<f64> {

@@ -164,7 +164,9 @@ fn attempt(
     let rivals = Rivals { champion, tested, challenger: &challenger };
     let has_outputs = report.gates.first().is_some_and(|finite| finite.passed);
     if let Some(answer_limits) = answer_limits.filter(|_| has_outputs) {
-        let trial = ClassTrial { table, split, answers: &answers, limits, answer_limits };
+        let starts_anew = matches!(retrained.method, LearningMethod::Head | LearningMethod::Full);
+        let trial =
+            ClassTrial { table, split, answers: &answers, limits, answer_limits, starts_anew };
         report.gates.extend(trial.run(&rivals)?);
     }
     if let Some(policy) = task.policy {

@@ -6,6 +6,10 @@ use verdict_labels::origin::{LabelOrigin, Stratum};
 use crate::rows::{Row, Table, is_from_file};
 use crate::set::Provenance;
 
+/// The largest share of the decisions that one label stands for in a Brier score. Some labels are
+/// wrong, so none may decide a gate alone.
+const LABEL_SHARE_MAX: f64 = 0.1;
+
 /// The decisions and the labels of a set, by stratum.
 pub struct Origins {
     strata: Strata,
@@ -59,6 +63,16 @@ impl Origins {
             }
         }
         shares
+    }
+
+    /// Returns the test rows, each weighted by the decisions that it stands for, and at least its own.
+    pub fn weigh<'a>(&self, test: &[Row<'a>]) -> Vec<Row<'a>> {
+        let total: f64 = self.decisions.iter().sum();
+        let weigh = |(row, share): (&Row<'a>, f64)| Row {
+            weight: (total * share.min(LABEL_SHARE_MAX)).max(1.0),
+            ..*row
+        };
+        test.iter().zip(self.shares(test)).map(weigh).collect()
     }
 
     /// Returns a model's accuracy on all decisions, from whether it got each test row right.

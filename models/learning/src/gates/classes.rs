@@ -1,6 +1,4 @@
 //! The gates of a classifier on all decisions: its accuracy, its wrong approvals, and what it forgets.
-//!
-//! The other gates judge the labels as they come, and those are mostly hard cases.
 
 use verdict_config::definition::{AnswerLimits, GateResult, LearningGates};
 use verdict_engines::model::highest;
@@ -19,6 +17,15 @@ use crate::split::Split;
 
 /// The default of `gates.forgetting_max` for a classifier that has learnt from labelled rows.
 const FORGETTING_MAX: f64 = 0.02;
+/// The chance that a loss at the limit passes without the first training set.
+const FORGETTING_ALPHA: f64 = 0.05;
+/// The fewest held-out answers that judge a model which starts from nothing, without the first
+/// training set. With fewer, a loss of `FORGETTING_MAX` often changes none of them.
+const NEW_MODEL_ANSWERS_MIN: usize = 100;
+/// The share of decisions without a label up to which the labels stand for all decisions.
+const UNLABELLED_SHARE_MAX: f64 = 0.1;
+const FIRST_SET_ADVICE: &str = " Wait for more decisions, or save the first training set as \
+                                tables/NAME.csv and write `data: {files: [{table: NAME, label: COLUMN}]}`.";
 /// The most rows of the first training set that measure forgetting.
 const FILE_ROWS_MAX: usize = 1_000;
 /// The share of all decisions by which wrong approvals may always rise.
@@ -33,6 +40,8 @@ pub struct ClassTrial<'a> {
     pub answers: &'a [Answer<'a>],
     pub limits: &'a LearningGates,
     pub answer_limits: AnswerLimits,
+    /// Whether the challenger has none of the champion's weights, apart from an encoder.
+    pub starts_anew: bool,
 }
 
 /// What a flow with one model would have done with each test row.
@@ -110,19 +119,39 @@ impl ClassTrial<'_> {
 
         let reserved: Vec<&Answer<'_>> =
             self.answers.iter().filter(|answer| answer.is_reserved).collect();
-        let (loss, mut detail) = if reserved.len() >= GROUP_ROWS_MIN {
+        let has_first_set = self.table.rows.iter().any(|row| is_from_file(row.stored));
+        let needs_answers = is_strict && self.starts_anew && !has_first_set && self.lacks_labels();
+        if needs_answers && reserved.len() < NEW_MODEL_ANSWERS_MIN {
+            let detail = format!(
+                "The measure needs {NEW_MODEL_ANSWERS_MIN} held-out confident answers of the \
+                 champion, and has {}.{FIRST_SET_ADVICE}",
+                reserved.len()
+            );
+            return Ok(result("forgetting", false, detail));
+        }
+
+        let (estimate, mut detail) = if reserved.len() >= GROUP_ROWS_MIN {
             self.measure_on_answers(rivals.challenger, &reserved)?
         } else {
             self.measure_on_labels(rivals)?
         };
 
-        detail +=
-            &format!(" The accuracy falls by {loss:.3}; gates.forgetting_max allows {limit}.");
+        let loss = choose_loss(estimate, has_first_set);
+        detail += &format!(
+            " The accuracy falls by {}{loss:.3}; gates.forgetting_max allows {limit}.",
+            if loss > estimate.value { "up to " } else { "" }
+        );
         if loss > limit {
-            detail += " Wait for more decisions, or save the first training set as tables/NAME.csv \
-                       and write `data: {files: [{table: NAME, label: COLUMN}]}`.";
+            detail += FIRST_SET_ADVICE;
         }
         Ok(measured(result("forgetting", loss <= limit, detail), loss, Some(limit)))
+    }
+
+    /// Returns whether the test labels alone could miss the ordinary decisions.
+    fn lacks_labels(&self) -> bool {
+        let set = self.table.set;
+        let unlabelled = set.unlabelled.iter().map(|row| row.weight).sum::<f64>();
+        unlabelled > UNLABELLED_SHARE_MAX * set.all_rows().map(|row| row.weight).sum::<f64>()
     }
 
     /// A changed answer costs as much as the champion preferred its own, unless labels support it.
@@ -130,16 +159,16 @@ impl ClassTrial<'_> {
         &self,
         challenger: &Model,
         reserved: &[&Answer<'_>],
-    ) -> Result<(f64, String), NeuralError> {
+    ) -> Result<(NormalEstimate, String), NeuralError> {
         let stored: Vec<&SetRow> = reserved.iter().map(|answer| answer.row.stored).collect();
         let mut changed = 0_usize;
-        let mut loss = 0.0;
+        let mut losses = Vec::new();
         for (answer, output) in reserved.iter().zip(self.table.predict(challenger, &stored)?) {
             let class = highest(&output.scores);
-            if class != answer.row.class && Some(class) != answer.contested_by {
-                changed += 1;
-                loss += f64::from(answer.scores[answer.row.class] - answer.scores[class]);
-            }
+            let is_changed = class != answer.row.class && Some(class) != answer.contested_by;
+            let margin = f64::from(answer.scores[answer.row.class] - answer.scores[class]);
+            changed += usize::from(is_changed);
+            losses.push(if is_changed { margin } else { 0.0 });
         }
 
         let rows = reserved.len();
@@ -147,14 +176,18 @@ impl ClassTrial<'_> {
             "The challenger changes {changed} of {rows} held-out confident answers of the champion \
              without support from labels."
         );
-        Ok((loss / rows as f64, detail))
+        Ok((weighted_mean(losses.iter().map(|loss| (*loss, 1.0))), detail))
     }
 
-    /// Without such answers, nearly every decision has a label.
-    fn measure_on_labels(&self, rivals: &Rivals<'_>) -> Result<(f64, String), NeuralError> {
+    /// Compares on the classes that the champion has, so that the gain of a new class hides no loss.
+    fn measure_on_labels(
+        &self,
+        rivals: &Rivals<'_>,
+    ) -> Result<(NormalEstimate, String), NeuralError> {
         let train = self.split.train.iter().copied();
         let files: Vec<Row<'_>> = train.filter(|row| is_from_file(row.stored)).collect();
-        let rows = [&thin(&files, FILE_ROWS_MAX)[..], &self.split.test].concat();
+        let mut rows = [&thin(&files, FILE_ROWS_MAX)[..], &self.split.test].concat();
+        rows.retain(|row| row.class < rivals.champion.manifest().labels.len());
 
         let count_right = |model: &Model| -> Result<f64, NeuralError> {
             let conduct = self.observe(model, &rows)?;
@@ -162,13 +195,22 @@ impl ClassTrial<'_> {
         };
         let lost = count_right(rivals.champion)? - count_right(rivals.tested)?;
         let detail = format!("The measure has {} labelled rows.", rows.len());
-        Ok(((lost / rows.len().max(1) as f64).max(0.0), detail))
+
+        // The range of so few labels would stop every challenger.
+        let value = (lost / rows.len().max(1) as f64).max(0.0);
+        Ok((NormalEstimate { value, variance: 0.0 }, detail))
     }
 
     fn bounds(&self, estimate: NormalEstimate) -> [f64; 2] {
         let least = lower_bound(estimate, 1.0 - self.limits.confidence);
         [least, 2.0 * estimate.value - least]
     }
+}
+
+/// Returns the loss of accuracy that counts. Without the first training set a loss is likely, so the
+/// upper end of its range counts.
+fn choose_loss(estimate: NormalEstimate, has_first_set: bool) -> f64 {
+    if has_first_set { estimate.value } else { estimate.interval(2.0 * FORGETTING_ALPHA)[1] }
 }
 
 /// Returns by which share of all decisions an event becomes more frequent.
@@ -189,4 +231,20 @@ fn describe(accuracy: Option<AccuracyRange>) -> String {
         || "unknown without a random sample".to_owned(),
         |range| format!("{:.3} ({:.3} to {:.3})", range.value, range.low, range.high),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_the_first_set_a_loss_near_the_limit_fails() {
+        let loss = |changed: usize, has_first_set: bool| {
+            let estimate = weighted_mean((0..400).map(|row| (f64::from(row < changed), 1.0)));
+            choose_loss(estimate, has_first_set)
+        };
+        assert!(loss(7, true) <= FORGETTING_MAX);
+        assert!(loss(7, false) > FORGETTING_MAX);
+        assert!(loss(2, false) <= FORGETTING_MAX);
+    }
 }

@@ -11,6 +11,7 @@ use verdict_labels::origin::{LabelOrigin, Stratum};
 use verdict_learning::Learned;
 use verdict_learning::set::{Provenance, Selection, SetRow, TrainingSet};
 use verdict_stats::random::SeededRandom;
+use verdict_training::import::{ImportOptions, import};
 use verdict_training::{HeadOptions, TrainOptions, train};
 
 use crate::stream::{failures, run, set_row, task};
@@ -20,6 +21,8 @@ const REVIEW: Provenance =
     Provenance { stratum: Stratum::Unsure, origin: Some(LabelOrigin::Review) };
 const CORRECTION: Provenance =
     Provenance { stratum: Stratum::Confident, origin: Some(LabelOrigin::Correction) };
+const AUDIT: Provenance =
+    Provenance { stratum: Stratum::Confident, origin: Some(LabelOrigin::Random) };
 
 /// A source of invented descriptions, and the decisions so far.
 struct Traffic {
@@ -116,7 +119,7 @@ fn ordinary() -> (Model, Traffic) {
     let mut traffic = Traffic::new();
     let champion = traffic.champion(&TrainOptions::default());
     for class in KNOWN {
-        traffic.decide(120, [class; 4]);
+        traffic.decide(160, [class; 4]);
     }
     (champion, traffic)
 }
@@ -171,7 +174,7 @@ fn a_new_head_adds_a_class_and_keeps_the_others() {
     let head = HeadOptions { encoder: Some(crate::titles::encoder()), ..HeadOptions::default() };
     let champion = traffic.champion(&TrainOptions { head, ..TrainOptions::default() });
     for topic in KNOWN.into_iter().chain(["clinic"]) {
-        traffic.decide(120, [topic; 4]);
+        traffic.decide(200, [topic; 4]);
     }
     traffic.label(100, ["clinic"; 4], "clinic", CORRECTION);
 
@@ -226,4 +229,54 @@ fn a_better_challenger_fails_if_it_approves_many_more_errors() {
     let learned = run(&task(json!({ "method": "full" })), &champion, &set).unwrap();
     assert!(find(&learned, "champion").passed, "{:#?}", learned.report);
     assert!(failures(&learned).contains(&"wrong_approvals"), "{:#?}", learned.report);
+}
+
+#[test]
+#[ignore = "long: trains several networks"]
+fn a_gain_on_reviews_does_not_hide_a_loss_on_audits() {
+    let (champion, mut traffic) = ordinary();
+    traffic.decide(4_000, ["farm"; 4]);
+    traffic.label(120, ["farm"; 4], "farm", AUDIT);
+
+    let first = traffic.rows.len();
+    traffic.label(600, ["clinic"; 4], "clinic", REVIEW);
+    traffic.rows[first..].iter_mut().for_each(|row| row.label = "clinic".to_owned());
+
+    // A wrong table outvotes the audits, and repeated decisions give no answers that would help them.
+    let repeated = traffic.rows[0].cells.clone();
+    for row in traffic.rows.iter_mut().filter(|row| !row.has_label()) {
+        row.cells.clone_from(&repeated);
+    }
+    let first = traffic.rows.len();
+    traffic.label(800, ["farm"; 4], "cafe", Provenance::default());
+    traffic.rows[first..].iter_mut().for_each(|row| row.at = TimestampMs(0));
+
+    let learned = traffic.learn(&champion, "full");
+    let gate = find(&learned, "champion");
+    assert!(!gate.passed && gate.detail.starts_with("With the labels weighted"), "{gate:?}");
+}
+
+#[test]
+#[ignore = "long: trains several networks"]
+fn a_new_head_on_an_imported_champion_waits_for_enough_confident_answers() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../training/tests/fixtures/encoders/bert");
+    let read = |entry: std::io::Result<std::fs::DirEntry>| {
+        let entry = entry.unwrap();
+        (entry.file_name().into_string().unwrap(), std::fs::read(entry.path()).unwrap())
+    };
+    let files = std::fs::read_dir(folder).unwrap().map(read).collect();
+    let champion = import(&files, &ImportOptions::default()).unwrap().model;
+
+    let mut traffic = Traffic::new();
+    traffic.decide(100, ["farm"; 4]);
+    for class in ["low", "mid", "clinic"] {
+        traffic.label(60, [class; 4], class, REVIEW);
+    }
+
+    let learned = traffic.learn(&champion, "auto");
+    assert_eq!(learned.method, LearningMethod::Head);
+    assert!(find(&learned, "finite").passed, "{:#?}", learned.report);
+    assert!(find(&learned, "known_labels").detail.contains("adds `clinic`"));
+    assert!(find(&learned, "forgetting").detail.contains("needs 100 held-out"));
+    assert!(learned.model.is_none());
 }
