@@ -1,5 +1,6 @@
 //! The duties of rollouts, learning and monitoring.
 
+pub(crate) mod erased_rows;
 pub(crate) mod jobs;
 pub(crate) mod labels;
 pub(crate) mod learning;

@@ -13,6 +13,7 @@
 mod backfill;
 mod cells;
 mod columns;
+mod erased_rows;
 mod erasure;
 mod error;
 mod extraction;
@@ -23,6 +24,7 @@ mod response;
 mod sets;
 mod tables;
 
+pub use erased_rows::remove_erased_rows;
 pub use error::SetError;
 pub use gathering::Journals;
 pub use pages::{Page, PageRequest};

@@ -159,8 +159,14 @@ impl Classifier {
             "Wrote {}: the flow {name} with rules, flags, a queue, a label, a suite and a learning object.",
             dir.display()
         ));
+        let erasure = match columns.header().contains(&columns.unit_field) {
+            true => {
+                "An erasure removes a unit's rows from the cluster's tables, but not from these files"
+            }
+            false => "They have no ids, so no erasure finds a row: --unit names a column of ids",
+        };
         output.note(format!(
-            "The files in {} have texts of your table. Every viewer can read them, and no erasure changes them.",
+            "The files in {} have texts of your table, and every viewer can read them. {erasure}.",
             dir.join("tables").display()
         ));
 

@@ -307,3 +307,40 @@ fn quickstart_serves_a_table_of_texts_also_after_a_failed_training() {
         assert!(folder.join("shop").join(file).is_file(), "{file}");
     }
 }
+
+#[test]
+#[ignore = "long: trains a model, and waits for a duty"]
+fn an_erasure_reaches_the_tables_of_quickstart() {
+    let trades = [["farm", "grows wheat"], ["shop", "sells shoes"], ["cafe", "serves coffee"]];
+    let mut businesses = "id,description,sector\n".to_owned();
+    for row in 0..150 {
+        let [sector, activity] = trades[row % 3];
+        businesses += &format!("b{row},{activity} since {},{sector}\n", 1850 + row);
+    }
+    let folder = tempfile::tempdir().unwrap();
+    write_files(folder.path(), &[("businesses.csv", &businesses)]);
+
+    let addresses = reserve_addresses();
+    let files = "--data businesses.csv --label sector";
+    let _node = quickstart_until(folder.path(), files, &addresses, "verdict cases next sector");
+    for table in ["sector_training", "sector_test"] {
+        assert_erasure_removes_row(folder.path(), &addresses[0], table);
+    }
+}
+
+fn assert_erasure_removes_row(folder: &Path, address: &str, table: &str) {
+    let file = std::fs::read_to_string(folder.join(format!("shop/tables/{table}.csv"))).unwrap();
+    let units: Vec<&str> = file.lines().filter_map(|line| line.rsplit(',').next()).collect();
+    let key = std::fs::read_to_string(folder.join("verdict-dev/api-key")).unwrap();
+    let has = |unit: &str| {
+        let request = ureq::get(format!("http://{address}/v1/objects/table/{table}"));
+        let mut response = request.header("X-API-Key", key.trim()).call().unwrap();
+        response.body_mut().read_to_string().unwrap().contains(&format!("\"{unit}\""))
+    };
+    assert!(has(units[1]));
+
+    let erasure = ureq::delete(format!("http://{address}/v1/units/{}", units[1]));
+    erasure.header("X-API-Key", key.trim()).call().unwrap();
+    eventually(|| has(units[1]), |has_row| !*has_row);
+    assert!(has(units[2]));
+}

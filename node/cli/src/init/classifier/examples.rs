@@ -112,7 +112,7 @@ fn is_keyword(word: &str) -> bool {
     word.len() >= WORD_CHARS_MIN && word.bytes().all(|letter| letter.is_ascii_lowercase())
 }
 
-/// A cell of a catalogue's table has one line, and no erasure reaches its e-mail addresses or card numbers.
+/// A cell of a catalogue's table has one line, and every viewer could read its e-mail addresses or card numbers.
 fn read_example(row: CsvRow<'_>, columns: &Columns) -> Example {
     let cells = columns.kept().map(|column| row.get(column.position).unwrap_or_default());
     let clean =

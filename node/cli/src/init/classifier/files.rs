@@ -189,7 +189,7 @@ quality: {{ rows_min: {rows}, accuracy_min: {accuracy_min} }}
 ",
         table = scalar(&format!("{name}_test")),
         label = scalar(&columns.label.field),
-        // The suite still runs after somebody has removed the rows of erased customers.
+        // The suite still runs after erasures have removed rows.
         rows = examples.test.len().div_ceil(2),
     )
 }
