@@ -9,7 +9,7 @@ use super::head::read_head;
 const NO_RESPONSE: u8 = u8::MAX;
 const UNTIMED_BIT: u8 = 1;
 const CONTROL_ONLY_BIT: u8 = 2;
-/// The position of the two bits of a [`ClassChange`].
+/// The position of the three bits of a [`ClassChange`].
 const CHANGE_SHIFT: u8 = 2;
 
 /// The results of one request in a rollout. A request has at most one sample, and a test has none.
@@ -49,19 +49,21 @@ pub struct SampleMarks {
     pub is_untimed: bool,
     /// Whether the unit is in a canary step's control, and the challenger ran only for its class.
     pub is_control_only: bool,
-    /// What the challenger made of a class that the champion gave without abstaining.
+    /// What the challenger made of the champion's class.
     pub class_change: Option<ClassChange>,
 }
 
 /// The challenger's class, compared with the champion's. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClassChange {
-    /// The same class.
+    /// The same class as the champion's confident one.
     Kept = 1,
     /// Another class of the champion, or none.
     ToKnown = 2,
     /// A class that the champion's models lack.
     ToNew = 3,
+    /// Another class where the champion abstains, and only the challenger declines.
+    Declined = 4,
 }
 
 impl SampleMarks {
@@ -73,8 +75,9 @@ impl SampleMarks {
     }
 
     fn from_byte(byte: u8) -> Self {
-        let changes = [ClassChange::Kept, ClassChange::ToKnown, ClassChange::ToNew];
-        let number = (byte >> CHANGE_SHIFT) & 0b11;
+        let changes =
+            [ClassChange::Kept, ClassChange::ToKnown, ClassChange::ToNew, ClassChange::Declined];
+        let number = (byte >> CHANGE_SHIFT) & 0b111;
         Self {
             is_untimed: byte & UNTIMED_BIT != 0,
             is_control_only: byte & CONTROL_ONLY_BIT != 0,

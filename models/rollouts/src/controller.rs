@@ -27,6 +27,8 @@ const STEP_DOWN_INTERVAL: DurationMs = DurationMs(60_000);
 const PREPARATION_MAX: DurationMs = DurationMs(3_600_000);
 /// The longest suspicion in a default step after a backtest. A learning job waits behind it.
 const SUSPICION_MAX: DurationMs = DurationMs(DAY_MS);
+/// The longest default step that waits for changed classes. A small flow collects few in a week.
+const DIFFERENCES_MAX: DurationMs = DurationMs(30 * DAY_MS);
 
 /// Decides the next action of a rollout. Inconclusive evidence gives a hold, and never an advance.
 #[must_use]
@@ -75,8 +77,8 @@ struct Round<'a> {
     step: &'a RolloutStep,
     is_last: bool,
     assessment: Assessment,
-    /// The changed classes, if there are many.
-    differences: Option<Differences>,
+    /// The changes of classes that need labels.
+    differences: Vec<Differences>,
 }
 
 impl Round<'_> {
@@ -173,7 +175,9 @@ impl Round<'_> {
 
         if self.follows_traffic() {
             let is_suspected = waits.iter().all(|wait| wait.kind == WaitKind::Suspicion);
-            if is_suspected && self.rollout.predicted().is_some() {
+            // A small flow has spent that day on its comparison of classes.
+            let is_small = self.has_compared_under(self.step.samples_min as i64);
+            if is_suspected && self.rollout.predicted().is_some() && !is_small {
                 return SUSPICION_MAX;
             }
 
@@ -181,6 +185,10 @@ impl Round<'_> {
             let lacks_traffic = waits.iter().any(|wait| wait.kind == WaitKind::Samples);
             if lacks_traffic || self.find_blindness().is_some() {
                 return step_max;
+            }
+
+            if !self.differences.is_empty() && self.evidence.queue.is_some() {
+                return DIFFERENCES_MAX;
             }
         }
         if self.guards_labels() { self.step.expiry(self.evidence.label_delay) } else { step_max }
@@ -204,7 +212,7 @@ impl Round<'_> {
             self.assessment.counts.decisions.each_ref().map(|arm| arm.total().count);
         let mut reason =
             format!("no harm found in {canary} decisions, against {control} of the control");
-        reason.extend(self.differences.iter().map(|differences| format!("; {differences}")));
+        reason.extend(self.differences.first().map(|differences| format!("; {differences}")));
         let strongest = self.assessment.strongest().cloned().map(Box::new);
         self.cause(reason, Test::Passed { samples_min, strongest })
     }

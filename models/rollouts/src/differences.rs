@@ -3,6 +3,9 @@
 //! Only a changed class can be a new error. So the loss of accuracy is the share of changed classes
 //! times the champion's lead among them, and a few dozen reviews measure that lead.
 
+mod small_samples;
+
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::evidence::{ClassChanges, Counts, Difference, Evidence, RightSide};
@@ -13,7 +16,7 @@ use crate::rollout::Rollout;
 const LOSS_MAX: f64 = 0.02;
 /// The largest estimated loss, after all gains, with which a complete sample passes.
 const NET_LOSS_MAX: f64 = 0.01;
-/// The differences that go to reviewers. Some will stay unclear.
+/// The differences that go to reviewers, and as many again for small samples. Some stay unclear.
 const CASES_MAX: usize = 80;
 /// The fewest labels that can decide, and the labels that always do.
 const LABELS_MIN: usize = 10;
@@ -96,19 +99,46 @@ impl Score {
     }
 }
 
-/// The many classes that a challenger changes, with their labels.
+impl fmt::Display for Score {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { labels, lost, gained_known, gained_new } = *self;
+        if labels == 0 {
+            return Ok(());
+        }
+
+        let gained = gained_known + gained_new;
+        write!(
+            formatter,
+            "; of {labels} checked, the champion is right in {lost} and the challenger in {gained}"
+        )?;
+        if gained_new > 0 {
+            write!(formatter, " ({gained_new} by a new class)")?;
+        }
+        Ok(())
+    }
+}
+
+/// Changes of classes that could do harm, with their labels.
 pub(crate) struct Differences {
     pub verdict: ClassVerdict,
-    changed: i64,
-    confident: i64,
+    /// What the challenger does, as a phrase with numbers.
+    change: String,
     score: Score,
     /// The differences for reviewers, oldest first.
     cases: Vec<Difference>,
 }
 
 impl Differences {
-    /// Returns `None` if the challenger changes too few classes to do harm.
-    pub(crate) fn find(counts: &Counts) -> Option<Self> {
+    /// Returns each change that needs labels: first that of all classes, then the smaller ones.
+    pub(crate) fn find(counts: &Counts) -> Vec<Self> {
+        let mut found = Vec::from_iter(Self::of_all_classes(counts));
+        found.extend(small_samples::find_new_declines(counts));
+        found.extend(small_samples::find_lost_classes(&counts.classes));
+        found
+    }
+
+    /// Returns `None` if the challenger changes too few classes to harm the accuracy.
+    fn of_all_classes(counts: &Counts) -> Option<Self> {
         let mut sample = counts.classes.sample();
         let share = changed_share(&counts.classes, sample.len());
         if share <= LOSS_MAX {
@@ -116,8 +146,9 @@ impl Differences {
         }
 
         let all = Score::of(sample.iter());
-        let unbiased = Score::of(sample.iter().filter(|difference| difference.is_unbiased));
+        // Later differences have reviews only if their class is suspected.
         sample.truncate(CASES_MAX);
+        let unbiased = Score::of(sample.iter().filter(|difference| difference.is_unbiased));
         let of_cases = Score::of(sample.iter());
 
         // People correct the champion's errors. Such labels can prove harm, but never rule it out.
@@ -128,25 +159,29 @@ impl Differences {
         } else {
             unbiased
         };
+
+        // A sample that cannot decide yet is not worth the reviewers' time.
+        if sample.len() < LABELS_MIN {
+            sample.clear();
+        }
         let total = counts.classes.confident.total();
-        Some(Self {
-            verdict: score.judge(share),
-            changed: total.sum,
-            confident: total.count,
-            score,
-            cases: sample,
-        })
+        let change =
+            format!("changes {} of the champion's {} confident classes", total.sum, total.count);
+        Some(Self { verdict: score.judge(share), change, score, cases: sample })
     }
 
-    /// Returns whether the sample is large enough to be worth the reviewers' time.
-    fn needs_reviews(&self) -> bool {
-        self.verdict == ClassVerdict::Open && self.cases.len() >= LABELS_MIN
+    /// Returns the decisions whose reviews an open verdict still needs.
+    fn unreviewed(&self) -> impl Iterator<Item = u128> {
+        let cases = self.cases.iter().filter(|_| self.verdict == ClassVerdict::Open);
+        cases.filter(|difference| !difference.is_unbiased).map(|difference| difference.decision)
     }
 
     /// Describes what an open verdict waits for.
     pub(crate) fn describe_wait(&self, queue: Option<&str>) -> String {
         match queue {
-            _ if !self.needs_reviews() => format!("{self}: the step needs more decisions"),
+            _ if self.unreviewed().next().is_none() => {
+                format!("{self}: the step needs more decisions")
+            }
             Some(queue) => format!(
                 "{self}: resolve the sampled cases in the queue {queue}, with the right class as `code`"
             ),
@@ -167,25 +202,7 @@ fn changed_share(classes: &ClassChanges, changed_groups: usize) -> f64 {
 
 impl fmt::Display for Differences {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "the challenger changes {} of the champion's {} confident classes",
-            self.changed, self.confident
-        )?;
-
-        let Score { labels, lost, gained_known, gained_new } = self.score;
-        if labels == 0 {
-            return Ok(());
-        }
-        let gained = gained_known + gained_new;
-        write!(
-            formatter,
-            "; of {labels} checked, the champion is right in {lost} and the challenger in {gained}"
-        )?;
-        if gained_new > 0 {
-            write!(formatter, " ({gained_new} by a new class)")?;
-        }
-        Ok(())
+        write!(formatter, "the challenger {}{}", self.change, self.score)
     }
 }
 
@@ -197,7 +214,11 @@ pub fn wanted_reviews(rollout: &Rollout, evidence: &Evidence) -> Vec<u128> {
     }
 
     let differences = Differences::find(&merge(rollout, evidence, &Scope::All));
-    let cases = differences.filter(Differences::needs_reviews).map(|found| found.cases);
-    let open = cases.into_iter().flatten().filter(|difference| !difference.is_unbiased);
-    open.map(|difference| difference.decision).collect()
+    let mut wanted = BTreeSet::new();
+    for decision in differences.iter().flat_map(Differences::unreviewed) {
+        if wanted.len() < 2 * CASES_MAX {
+            wanted.insert(decision);
+        }
+    }
+    wanted.into_iter().collect()
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::time::DurationMs;
 
-pub(crate) use classes::ClassChanges;
+pub(crate) use classes::{ClassChanges, ClassCounts, SMALL_SAMPLE};
 pub use classes::{Comparison, Difference, RightSide};
 pub(crate) use latency::bucket_end_us;
 pub(crate) use sample::reads_class_labels;

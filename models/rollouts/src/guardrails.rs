@@ -142,7 +142,8 @@ fn test_scope(rollout: &Rollout, counts: &Counts, scope: &Scope, alpha: f64) -> 
     let alpha = alpha / applicable(rollout).count() as f64;
     let mut findings = Vec::new();
     for (position, guardrail) in applicable(rollout) {
-        let tolerance = tolerance::accepted_loss(rollout, guardrail, counts);
+        let tolerance = tolerance::accepted_loss(rollout, guardrail, counts)
+            + rollout.explained_change(&guardrail.measure, counts);
         let tests: Vec<(Subject, Claim)> = match (&guardrail.measure, scope) {
             (Measure::Latency, Scope::Segment { .. }) => continue,
             (Measure::Latency, _) => latency_claims(counts, guardrail.tolerance).into(),

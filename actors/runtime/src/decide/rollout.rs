@@ -268,13 +268,20 @@ impl<'a> RolloutRequest<'a> {
         sample.response = attempt.response();
         sample.marks.is_untimed = attempt.is_untimed;
         sample.marks.is_control_only = rollout.splits();
-        let compares_class = attempt.is_confident()
-            && !rollout.is_promoted()
-            && rollout.definition.compares_classes(&rollout.state);
+        let compares_class =
+            !rollout.is_promoted() && rollout.definition.compares_classes(&rollout.state);
+        let is_confident = attempt.is_confident();
         let response = self.respond_own(attempt, None).await;
         if is_valid {
             let (rollout, overlay) = (Arc::clone(rollout), Arc::clone(overlay));
-            core.shadow.push(ShadowRun { rollout, overlay, session, sample, compares_class });
+            core.shadow.push(ShadowRun {
+                rollout,
+                overlay,
+                session,
+                sample,
+                compares_class,
+                is_confident,
+            });
         }
         response
     }

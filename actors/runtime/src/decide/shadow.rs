@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use verdict_compiler::rollouts::health::Admission;
 use verdict_config::TimestampMs;
+use verdict_config::definition::Outcome;
 use verdict_config::flags::RolloutArm;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::{ArmResult, ClassChange};
@@ -46,7 +47,7 @@ async fn work(queue: Arc<ShadowQueue>, core: Weak<RuntimeCore>, workers: usize) 
 }
 
 async fn run(core: &RuntimeCore, waiting: ShadowRun) {
-    let ShadowRun { rollout, overlay, session, mut sample, compares_class } = waiting;
+    let ShadowRun { rollout, overlay, session, mut sample, compares_class, is_confident } = waiting;
     let is_live = core.serving.state().rollouts.live.iter().any(|it| it.state.run == sample.run);
     let served = rollout.flow().and_then(|flow| overlay.state.flows.get(flow));
     let Some(served) = served.filter(|_| is_live) else {
@@ -82,7 +83,11 @@ async fn run(core: &RuntimeCore, waiting: ShadowRun) {
         }
     }
     if let Some(champion) = sample.control.as_ref().filter(|_| compares_class && !result.error) {
-        sample.marks.class_change = compare_classes(core, &served.flow, champion, &result);
+        sample.marks.class_change = if is_confident {
+            compare_classes(core, &served.flow, champion, &result)
+        } else {
+            find_new_decline(&served.flow, champion, &result)
+        };
     }
     *result_of(&mut sample, arm) = Some(result);
     core.write_sample(&rollout, &sample);
@@ -91,7 +96,21 @@ async fn run(core: &RuntimeCore, waiting: ShadowRun) {
     tokio::task::yield_now().await;
 }
 
-/// Compares the class of the challenger's flow with the champion's.
+/// Marks a request that only the challenger declines, with another class than the unsure champion's.
+fn find_new_decline(
+    flow: &CompiledFlow,
+    champion: &ArmResult,
+    challenger: &ArmResult,
+) -> Option<ClassChange> {
+    let (old, _) = champion.class.as_ref()?;
+    let (new, _) = challenger.class.as_ref()?;
+    let declines = |arm: &ArmResult| matches!(arm.outcome, Some(Outcome::Decline | Outcome::Block));
+
+    let is_new = declines(challenger) && !declines(champion) && !flow.classes_agree(old, new);
+    is_new.then_some(ClassChange::Declined)
+}
+
+/// Compares the class of the challenger's flow with the champion's confident one.
 fn compare_classes(
     core: &RuntimeCore,
     flow: &CompiledFlow,

@@ -21,8 +21,10 @@ pub(crate) struct ShadowRun {
     pub session: Option<Session>,
     /// The sample, with the result that the client received.
     pub sample: RolloutSample,
-    /// Whether that result has a confident class of the champion, to compare with the challenger's.
+    /// Whether that result is the champion's, and the run compares the classes of both sides.
     pub compares_class: bool,
+    /// Whether that result has a class without an abstention.
+    pub is_confident: bool,
 }
 
 pub(crate) struct ShadowQueue {

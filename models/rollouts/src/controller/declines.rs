@@ -87,7 +87,8 @@ impl Round<'_> {
 
             let [canary, control] = counts.rates(events);
             let noise = ERRORS_MAX * counts.standard_error(events);
-            (canary - control > fraud + allowed + noise).then(|| {
+            let explained = fraud + self.rollout.explained_change(&measure, counts);
+            (canary - control > explained + allowed + noise).then(|| {
                 format!(
                     "the canary {name}s {:.0} percentage points more, which no label explains yet: \
                      wait, abort the rollout, or guard `{name}_rate` with a tolerance that you accept",

@@ -38,8 +38,8 @@ impl Round<'_> {
     }
 
     fn class_harm(&self) -> Option<Cause> {
-        let differences = self.differences.as_ref()?;
-        (differences.verdict == ClassVerdict::Harm).then(|| Cause::new(differences.to_string()))
+        let harm = self.differences.iter().find(|found| found.verdict == ClassVerdict::Harm)?;
+        Some(Cause::new(harm.to_string()))
     }
 
     pub(super) fn sample_ratio_mismatch(&self) -> Option<Finding> {

@@ -1,7 +1,7 @@
 //! The conditions of an advance.
 
 use verdict_config::definition::{Measure, RolloutMode, RolloutPhase};
-use verdict_config::time::DurationMs;
+use verdict_config::time::{DAY_MS, DurationMs};
 
 use super::Round;
 use crate::differences::ClassVerdict;
@@ -16,6 +16,10 @@ const SUSPICION_ENTER: f64 = 0.2;
 const SUSPICION_LEAVE: f64 = 0.1;
 /// With fewer groups of units in an arm, the test could hardly prove even a total failure.
 const PROMOTION_GROUPS_MIN: u64 = 32;
+/// The decisions of a classifier's default shadow step. They very likely have a class of 1 percent.
+const COMPARISONS_WANTED: i64 = 600;
+/// The longest wait for them, which leaves a day of the step's `duration_max`.
+const COMPARISONS_TIME_MAX: DurationMs = DurationMs(6 * DAY_MS);
 
 #[derive(Default)]
 struct Waits(Vec<Wait>);
@@ -61,6 +65,7 @@ impl Round<'_> {
             self.check_health(&mut waits);
             self.check_samples(&mut waits);
             self.check_measures(&mut waits);
+            waits.add(WaitKind::Time, self.find_short_comparison());
             waits.add(WaitKind::Labels, self.find_unchecked_classes());
             waits.add(WaitKind::Suspicion, self.find_blindness());
             waits.add(WaitKind::Labels, self.find_unexplained_stops());
@@ -69,10 +74,29 @@ impl Round<'_> {
         waits.0
     }
 
+    /// Returns whether this is a new classifier's default shadow step, with fewer decisions than these.
+    pub(super) fn has_compared_under(&self, decisions: i64) -> bool {
+        self.follows_traffic()
+            && self.phase() == RolloutPhase::Shadow
+            && self.rollout.compares_classifiers()
+            && !self.assessment.counts.classes.by_class.is_empty()
+            && self.decisions(None)[1] < decisions
+    }
+
+    /// Describes a default shadow step that is too small to show the loss of a rare class.
+    fn find_short_comparison(&self) -> Option<String> {
+        if !self.has_compared_under(COMPARISONS_WANTED) {
+            return None;
+        }
+
+        let [_, compared] = self.decisions(None);
+        let name = format!("with {compared} of {COMPARISONS_WANTED} classes compared, the step");
+        self.time_left(&name, COMPARISONS_TIME_MAX)
+    }
+
     fn find_unchecked_classes(&self) -> Option<String> {
-        let differences = self.differences.as_ref()?;
-        let queue = self.evidence.queue.as_deref();
-        (differences.verdict == ClassVerdict::Open).then(|| differences.describe_wait(queue))
+        let open = self.differences.iter().find(|found| found.verdict == ClassVerdict::Open)?;
+        Some(open.describe_wait(self.evidence.queue.as_deref()))
     }
 
     /// Returns whether the comparison of classes stands in for the labels of a default guardrail.

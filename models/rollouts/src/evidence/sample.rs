@@ -76,7 +76,9 @@ pub struct Sample {
     pub stratum: Option<Stratum>,
     /// The reason for which that label exists.
     pub origin: Option<LabelOrigin>,
-    /// For the control: what the challenger makes of its confident class.
+    /// The class that the arm gave, in a flow that classifies.
+    pub class: Option<String>,
+    /// For the control: what the challenger makes of that class.
     pub comparison: Option<Comparison>,
     /// The sums of the reported outcomes, by name.
     pub outcomes: Vec<(String, f64)>,

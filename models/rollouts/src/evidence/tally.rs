@@ -266,9 +266,7 @@ impl Counts {
             let sum = count * i64::from(disagrees);
             self.disagreements = self.disagreements.plus(Sum { count, sum });
         }
-        if let Some(comparison) = sample.comparison {
-            self.classes.add(comparison, group, count);
-        }
+        self.classes.add(sample, count);
         self.add_to_strata(sample, count);
 
         let guards_latency =

@@ -1,14 +1,14 @@
 //! The defaults for a classifier: changed classes, weighted labels, and latency beside a cache.
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use verdict_config::definition::RolloutPhase;
 use verdict_labels::origin::{LabelOrigin, Stratum};
 use verdict_rollouts::evidence::RightSide::{Challenger, Champion, Neither};
-use verdict_rollouts::evidence::{Arm, Comparison, Difference, RightSide, Sample};
+use verdict_rollouts::evidence::{Action, Arm, Comparison, Difference, RightSide, Sample};
 use verdict_rollouts::proof::{Conclusion, verify};
 use verdict_rollouts::{WaitKind, wanted_reviews};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MINUTE_MS};
 use crate::support::STEP_MS;
 
 /// Starts a classifier's rollout with one step.
@@ -21,6 +21,7 @@ fn start(is_shadow: bool) -> Cluster {
 
 fn unlabelled(sample: &mut Sample) {
     sample.is_class = true;
+    sample.class = Some("farm".to_owned());
     sample.score = Some(0.9);
     sample.label = None;
     sample.stratum = Some(Stratum::Confident);
@@ -93,6 +94,149 @@ fn chosen_labels_prove_harm_but_clear_a_challenger_only_if_they_cover_the_sample
     let some: Labels = |position| (position % 5 == 1).then_some(Champion);
     assert_eq!(phase_after(3, some, false), RolloutPhase::RolledBack);
     assert_eq!(phase_after(3, |_| Some(Challenger), false), RolloutPhase::Champion);
+}
+
+fn reviewed(number: usize, right: Option<RightSide>) -> Difference {
+    Difference {
+        decision: number as u128,
+        is_new_class: false,
+        right,
+        is_unbiased: right.is_some(),
+    }
+}
+
+/// Makes one decision in 100 a casino, which the challenger takes for a farm.
+fn lose_casinos(number: usize, sample: &mut Sample, right: Option<RightSide>) {
+    unlabelled(sample);
+    if sample.arm == Arm::Canary {
+        return;
+    }
+
+    sample.comparison = Some(Comparison::Kept);
+    if number % 100 == 99 {
+        sample.class = Some("casino".to_owned());
+        sample.comparison = Some(Comparison::Changed(reviewed(number, right)));
+    }
+}
+
+#[test]
+fn a_rare_class_that_changes_waits_for_its_own_reviews() {
+    let compare_casinos = |right: Option<RightSide>| {
+        let mut cluster = start(true);
+        cluster.send(2_000, |number, sample| lose_casinos(number, sample, right));
+        cluster
+    };
+
+    let mut waiting = compare_casinos(None);
+    let wanted = wanted_reviews(&waiting.rollout(), &waiting.evidence);
+    assert_eq!(wanted, Vec::from_iter((0..12).map(|position| position * 100 + 99)));
+    let verdict = waiting.tick(STEP_MS);
+    assert!(verdict.waits()[0].detail.contains("20 confident answers `casino`"), "{verdict:?}");
+
+    for (right, phase) in
+        [(Champion, RolloutPhase::RolledBack), (Challenger, RolloutPhase::Champion)]
+    {
+        let mut cluster = compare_casinos(Some(right));
+        cluster.tick(STEP_MS);
+        assert_eq!(cluster.state.phase, phase);
+    }
+}
+
+/// Starts a rollout with the default steps, in a flow with a queue.
+fn start_defaults(fields: Json, has_label: bool) -> Cluster {
+    let mut cluster = Cluster::started(fields, 1);
+    cluster.state.is_paced = true;
+    cluster.state.adds_guardrails = true;
+    cluster.state.has_label = has_label;
+    cluster.guardrails = cluster.definition.guardrails(&cluster.state).into_owned();
+    cluster.evidence.queue = Some("desk".to_owned());
+    cluster
+}
+
+/// Runs the shadow step of a learning job at 96 decisions a day. Returns the next phase and its day.
+fn shadow_small_flow(edit: impl Fn(usize, &mut Sample)) -> (RolloutPhase, usize) {
+    let rates = json!({"review_rate": 0.1, "decline_rate": 0.0});
+    let backtest = json!({"predicted": {"champion": rates, "challenger": rates}});
+    let mut cluster = start_defaults(backtest, true);
+
+    let mut number = 0;
+    while cluster.state.phase == RolloutPhase::Shadow {
+        cluster.send(1, |_, sample| {
+            sample.group = number as u8;
+            edit(number, sample);
+        });
+        cluster.tick(15 * MINUTE_MS);
+        number += 1;
+    }
+    (cluster.state.phase, number / 96)
+}
+
+#[test]
+fn a_small_flow_compares_until_a_lost_class_shows() {
+    let (phase, _) =
+        shadow_small_flow(|number, sample| lose_casinos(number, sample, Some(Champion)));
+    assert_eq!(phase, RolloutPhase::RolledBack);
+}
+
+#[test]
+fn a_small_flow_gets_more_than_a_week_to_collect_its_differences() {
+    let (phase, day) = shadow_small_flow(|number, sample| {
+        unlabelled(sample);
+        let right = if number.is_multiple_of(38) { Challenger } else { Champion };
+        let comparison = match number % 19 {
+            0 => Comparison::Changed(reviewed(number, Some(right))),
+            _ => Comparison::Kept,
+        };
+        sample.comparison = (sample.arm == Arm::Control).then_some(comparison);
+    });
+    assert_eq!(phase, RolloutPhase::Canary);
+    assert!(day >= 7, "{day}");
+}
+
+/// Lets the champion review a fifth of the decisions, and the challenger decline them as a class.
+fn decline_unsure(class: &str, number: usize, sample: &mut Sample) {
+    unlabelled(sample);
+    match (number % 5, sample.arm) {
+        (0, Arm::Canary) => {
+            sample.class = Some(class.to_owned());
+            sample.action = Action::Decline;
+        }
+        (0, Arm::Control) => sample.action = Action::Review,
+        _ => {}
+    }
+}
+
+#[test]
+fn reviewers_judge_the_declines_of_an_added_class() {
+    let shadow = |class: &str, right: Option<RightSide>| {
+        let mut cluster = start_defaults(json!({}), false);
+        cluster.send(2_000, |number, sample| {
+            decline_unsure(class, number, sample);
+            if sample.action == Action::Review {
+                sample.comparison = Some(Comparison::Declined(reviewed(number, right)));
+            }
+        });
+        cluster.tick(STEP_MS);
+        cluster
+    };
+
+    let waiting = shadow("crypto", None);
+    assert_eq!(waiting.state.phase, RolloutPhase::Shadow);
+    assert_eq!(wanted_reviews(&waiting.rollout(), &waiting.evidence).len(), 12);
+    assert_eq!(shadow("crypto", Some(Neither)).state.phase, RolloutPhase::RolledBack);
+    assert_eq!(shadow("farm", None).state.phase, RolloutPhase::RolledBack, "no class is added");
+
+    let mut good = shadow("crypto", Some(Challenger));
+    for _ in 0..4 {
+        assert_eq!(good.state.phase, RolloutPhase::Canary);
+        good.send(2_000, |number, sample| decline_unsure("crypto", number, sample));
+        good.tick(STEP_MS);
+    }
+
+    // The watch compares the same rates.
+    good.send(2_000, |number, sample| decline_unsure("crypto", number, sample));
+    good.tick(STEP_MS);
+    assert_eq!(good.state.phase, RolloutPhase::Champion);
 }
 
 /// Sends decisions of which a fifth is reviewed, and one confident answer in 20 is audited.

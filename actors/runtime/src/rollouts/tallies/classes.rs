@@ -23,19 +23,23 @@ impl ClassFacts {
         let results = [&stored.canary, &stored.control];
         for (sample, result) in samples.iter_mut().zip(results) {
             if let (Some(sample), Some(result)) = (sample, result) {
+                sample.class = result.class.as_ref().map(|(name, _)| name.clone());
                 self.add_origin(sample, result);
             }
         }
 
         let [canary, Some(control)] = samples else { return };
-        control.comparison = stored.marks.class_change.map(|change| match change {
+        let Some(change) = stored.marks.class_change else { return };
+        let difference = Difference {
+            decision: stored.decision,
+            is_new_class: change == ClassChange::ToNew,
+            right: self.find_right_side(canary.as_ref(), control),
+            is_unbiased: self.is_unbiased(),
+        };
+        control.comparison = Some(match change {
             ClassChange::Kept => Comparison::Kept,
-            ClassChange::ToKnown | ClassChange::ToNew => Comparison::Changed(Difference {
-                decision: stored.decision,
-                is_new_class: change == ClassChange::ToNew,
-                right: self.find_right_side(canary.as_ref(), control),
-                is_unbiased: self.is_unbiased(),
-            }),
+            ClassChange::ToKnown | ClassChange::ToNew => Comparison::Changed(difference),
+            ClassChange::Declined => Comparison::Declined(difference),
         });
     }
 
