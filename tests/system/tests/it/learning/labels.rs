@@ -48,7 +48,9 @@ fn only_keys_with_the_scope_send_labels() {
     change(&operator.cluster, &[put("key", "unstated", &unstated)]);
     let revision = install(&operator.cluster);
 
-    // The second node receives the outcomes, and forwards them to the first one.
+    // The second node receives the outcomes, and forwards them to the first one. It must know the
+    // label to ask for the scope.
+    assert_eq!(operator.cluster.get(1, "/v1/status", revision).unwrap().status, 200);
     let id = decide(&operator.cluster, 0, 1, 5, revision)[0]["decision_id"].clone();
     let own_key = operator.cluster.key.clone();
     let report_as = |operator: &mut Operator, key: &str, metrics: &[&str]| {
