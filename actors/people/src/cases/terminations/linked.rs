@@ -223,10 +223,13 @@ impl FindLinked {
                 let Some(mut case) = id.and_then(|id| book.case(id)) else { continue };
 
                 let fields = Vec::from_iter(link.fields.iter().map(String::as_str)).join(", ");
-                let other = &search.decision_id;
-                case.cause = Some(format!(
-                    "It shares {fields} with the terminated unit of the decision {other}."
-                ));
+                // A key that is limited to the case's flow reads the cause too.
+                let other = if case.flow == *flow {
+                    format!("the terminated unit of the decision {}", search.decision_id)
+                } else {
+                    format!("a terminated unit on the list {}", list.unwrap_or_default())
+                };
+                case.cause = Some(format!("It shares {fields} with {other}."));
                 book.put(&case);
                 cases.push(case.id);
             }

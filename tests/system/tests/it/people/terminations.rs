@@ -174,6 +174,8 @@ fn a_terminated_owner_is_found_in_any_field_word_order_and_flow() {
     team.wait_for_open(1);
     let cases = team.get("ann", "/v1/cases?queue=desk");
     assert_eq!(each(&cases["cases"], "flow"), json!(["brand"]));
+    let cause = "It shares boss with a terminated unit on the list cards.";
+    assert_eq!(each(&cases["cases"], "cause"), json!([cause]));
 
     team.put(&[key("joiner", json!({ "role": "reviewer", "flows": ["join"] }))]);
     let linked = |reviewer: &str, verb: &str| {
