@@ -54,18 +54,14 @@ pub(crate) fn is_outdated(
         return false;
     }
 
-    let newest = Version::from(stored);
-    let is_same_edition = |version: &Version| {
-        let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
-        text.and_then(|text| ListDefinition::read(&text).ok()).is_some_and(|earlier| {
-            (compares_all_days || earlier.published == wanted.published)
-                && has_same_entries(&earlier, wanted)
-        })
+    let is_same = |earlier: &ListDefinition| {
+        (compares_all_days || earlier.published == wanted.published)
+            && has_same_entries(earlier, wanted)
     };
 
     // After a patch, the last import's own files differ from the list too.
-    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
-        && !import.after.as_ref().is_some_and(is_same_edition)
+    was_stored(catalogue, stored, choose_similar(&changes, wanted), is_same)
+        && !was_stored(catalogue, stored, import.after.as_ref(), is_same)
 }
 
 /// Returns whether a list is as an import wrote it, and follows the stored edition.
@@ -85,9 +81,16 @@ pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefin
 pub(super) fn is_replaced(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
     let Ok(present) = stored.list() else { return false };
     let is_other_import = wanted.checksum.is_some() && wanted.checksum != present.checksum;
-    is_other_import
-        && wanted.published == present.published
-        && (wanted.compare_edition(&present).is_lt() || was_stored(catalogue, stored, wanted))
+    if !is_other_import || wanted.published != present.published {
+        return false;
+    }
+
+    // Of two editions of one day, the one that the list has had is the older.
+    let changes: Vec<_> =
+        catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref).collect();
+    let is_same = |earlier: &ListDefinition| earlier.checksum == wanted.checksum;
+    wanted.compare_edition(&present).is_lt()
+        || was_stored(catalogue, stored, choose_similar(&changes, wanted), is_same)
 }
 
 /// Returns whether a file gives a later day to an edition that the list has replaced, as a copy of an old
@@ -107,17 +110,8 @@ pub(crate) fn repeats_replaced(
         return false;
     }
 
-    let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
-    let past: Vec<_> = all.take_while(|entry| entry.head.revision <= stored.revision).collect();
-    let changes: Vec<_> = past.into_iter().rev().take_while(|entry| !goes_back(entry)).collect();
-
-    let newest = Version::from(stored);
-    let is_same_edition = |version: &Version| {
-        let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
-        let earlier = text.and_then(|text| ListDefinition::read(&text).ok());
-        earlier.is_some_and(|earlier| has_edition(&earlier, wanted))
-    };
-    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+    let versions = choose_similar(&list_forward_changes(catalogue, stored), wanted);
+    was_stored(catalogue, stored, versions, |earlier| has_edition(earlier, wanted))
 }
 
 /// Returns whether a list has the wanted entries under any date. Its checksum shows them after a patch too.
@@ -130,20 +124,29 @@ fn has_edition(list: &ListDefinition, wanted: &ListDefinition) -> bool {
     has_same_entries(list, wanted) || list.checksum == Some(redated.compute_checksum())
 }
 
-/// Returns whether a list has had an edition. Of two editions of one day, that one is the older.
-fn was_stored(catalogue: &Catalogue, stored: &Object, wanted: &ListDefinition) -> bool {
+/// Returns whether one of these versions of a list has the edition that `is_same` recognises.
+fn was_stored<'a>(
+    catalogue: &Catalogue,
+    stored: &Object,
+    versions: impl IntoIterator<Item = &'a Version>,
+    is_same: impl Fn(&ListDefinition) -> bool,
+) -> bool {
     let newest = Version::from(stored);
-    let is_same_edition = |version: &Version| {
+    versions.into_iter().any(|version| {
         let text = catalogue.rebuild_value(&stored.id, version, Some(&newest));
         let earlier = text.and_then(|text| ListDefinition::read(&text).ok());
-        earlier.is_some_and(|earlier| earlier.checksum == wanted.checksum)
-    };
-    let changes: Vec<_> =
-        catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref).collect();
-    choose_similar(&changes, wanted).into_iter().any(is_same_edition)
+        earlier.is_some_and(|earlier| is_same(&earlier))
+    })
 }
 
-/// Returns a list's last import and the changes before it, newest first. They end where a person went back.
+/// Returns a list's changes, newest first. They end where a person went back.
+fn list_forward_changes<'a>(catalogue: &'a Catalogue, stored: &'a Object) -> Vec<&'a HistoryEntry> {
+    let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
+    let past: Vec<_> = all.take_while(|entry| entry.head.revision <= stored.revision).collect();
+    past.into_iter().rev().take_while(|entry| !goes_back(entry)).collect()
+}
+
+/// Returns a list's last import and the forward changes before it, newest first.
 fn list_changes_to_last_import<'a>(
     catalogue: &'a Catalogue,
     stored: &'a Object,
@@ -154,10 +157,7 @@ fn list_changes_to_last_import<'a>(
         ListIntent::of_history(&entry.head).is_import() || (is_declared && entry.is_edition())
     };
 
-    let all = catalogue.history.of_object_after(&stored.id, 0).map(Arc::as_ref);
-    let changes: Vec<_> = all.take_while(|entry| entry.head.revision <= stored.revision).collect();
-
-    let forward = changes.into_iter().rev().take_while(|entry| !goes_back(entry));
+    let forward = list_forward_changes(catalogue, stored).into_iter();
     forward.skip_while(|entry| !brings_edition(entry)).collect()
 }
 

@@ -162,6 +162,11 @@ fn a_file_cannot_give_a_replaced_edition_a_later_day() {
         let refusal = store(&catalogue, import(4, "ann", None)).err().unwrap();
         assert!(refusal.contains("--allow-shrink"), "{refusal}");
         assert!(store(&catalogue, import(4, "ann", Some(1))).is_ok());
+
+        // Files of the list's own day may be the older ones, although the list has never had them.
+        let refusal = store(&catalogue, import(3, "cy", None)).err().unwrap();
+        assert!(refusal.contains("newer edition: download the files again"), "{refusal}");
+
         assert!(store(&catalogue, import(4, "bo", None)).is_ok());
         assert!(store(&catalogue, import(4, "cy", None)).is_ok());
     }

@@ -95,8 +95,11 @@ fn check_step(
                 return Some(refuse("entries", rest));
             } else {
                 let loss = after.find_unordered_loss(&before)?;
-                let rest =
-                    format!("would {loss}: check the files, or import them with --allow-shrink");
+                let rest = format!(
+                    "would {loss}. The cluster may have the newer edition: download the files \
+                     again, and repeat their import. Add --allow-shrink only if the new download \
+                     lacks that name too"
+                );
                 return Some(refuse("entries", &rest));
             };
             let rest = format!(
