@@ -3,14 +3,16 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
+use verdict_config::{Code, Fault, TimestampMs};
 use verdict_decisions::decision::ExposureKind;
 
 use crate::{Applied, Area, ReportedOutcome, Role, Route, Typed, UnreadableRecord};
 
 /// The most decisions and exposure records of a page of [`GET_UNIT`].
 pub const UNIT_RECORDS_MAX: u64 = 500;
+/// The finding that refuses a hold of a unit without records.
+pub const UNIT_UNKNOWN: &str = "unit_unknown";
 /// A shorter unit may be part of a reason by chance.
 const RECOGNISED_CHARS_MIN: usize = 6;
 
@@ -196,7 +198,7 @@ pub struct HoldList {
     pub caller: String,
 }
 
-/// A request for a hold. It replaces the unit's present one.
+/// A request for a hold. It replaces the unit's present one, and is refused if that ends later.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HoldRequest {
@@ -208,6 +210,33 @@ pub struct HoldRequest {
     pub reason: String,
     /// The end.
     pub until: TimestampMs,
+    /// The findings in spite of which the hold is placed: `unit_unknown` for a unit without records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub accept: Vec<String>,
+}
+
+/// Checks that a hold of this unit may protect something. A mistyped id would leave the real records open.
+///
+/// # Errors
+/// The finding [`UNIT_UNKNOWN`].
+pub fn check_held_unit(view: &UnitView) -> Result<(), Fault> {
+    let is_known = view.hold.is_some()
+        || !view.decisions.is_empty()
+        || !view.outcomes.is_empty()
+        || !view.exposures.is_empty()
+        || !view.unreadable.is_empty();
+    // A hold must not wait for a missing node. The notes name records in other regions.
+    let may_have_more = !view.missing.is_empty() || !view.notes.is_empty() || view.next.is_some();
+    if is_known || may_have_more {
+        return Ok(());
+    }
+
+    let message = format!(
+        "{UNIT_UNKNOWN}: no record has this unit, so the hold would protect nothing: check the id, \
+         which is the value of a flow's `unit` field"
+    );
+    Err(Fault::new(Code::HarmNotAccepted, "unit", message))
 }
 
 /// Checks that the reason for a hold or its release does not reveal the unit.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use verdict_actors::Handle;
 use verdict_actors::holds::is_active;
 use verdict_api::{Hold, HoldRequest};
+use verdict_config::accepted::add_to_reason;
 use verdict_config::definition::HoldDefinition;
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
@@ -52,12 +53,13 @@ pub fn place(
     request: HoldRequest,
     author: &str,
 ) -> Result<ChangeSet, ClusterError> {
-    let HoldRequest { unit, reason, until } = request;
+    let HoldRequest { unit, reason, until, accept } = request;
     let reason = verdict_config::personal::redact(&reason);
     let hold = HoldDefinition { reason, author: author.to_owned(), until };
     let body = serde_json::to_string(&hold).unwrap_or_default();
     let change = Change::put(ObjectKind::Hold, unit_hash(runtime, &unit)?, body);
-    Ok(ChangeSet::new(ulid::Ulid::generate().to_string(), hold.reason, vec![change]))
+    let why = add_to_reason(&hold.reason, &accept);
+    Ok(ChangeSet::new(ulid::Ulid::generate().to_string(), why, vec![change]))
 }
 
 /// Returns the change set that releases a hold.

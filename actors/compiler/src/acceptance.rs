@@ -33,6 +33,7 @@ pub const HARMS: &[&str] = &[
     "source_unusable",
     "stale_rules",
     "table_overlap",
+    "unit_unknown",
     "unused",
     "unwatched_rules",
     "windows_young",

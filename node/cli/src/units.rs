@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use serde_json::Value as Json;
 use verdict_api::{
-    FieldValue, GET_UNIT, Hold, HoldFilter, HoldList, LIST_HOLDS, UnitView, UnitViewParameters,
-    check_hold_reason,
+    FieldValue, GET_UNIT, Hold, HoldFilter, HoldList, LIST_HOLDS, UNIT_UNKNOWN, UnitView,
+    UnitViewParameters, check_held_unit, check_hold_reason,
 };
 use verdict_config::definition::HoldDefinition;
 use verdict_config::time::DurationMs;
@@ -108,6 +108,17 @@ fn read_holds(client: &mut dyn Client, unit: Option<&str>) -> Result<HoldList, F
     call_route(client, LIST_HOLDS.call(&HoldFilter { unit: unit.map(str::to_owned) }))?.read()
 }
 
+/// Refuses a unit without records. The node cannot, because a change set has only the unit's hash.
+fn check_unit(client: &mut dyn Client, unit: &str, output: &Output) -> Result<(), Failure> {
+    let page =
+        UnitViewParameters { key: unit.to_owned(), cursor: None, limit: Some(1), linked: None };
+    let view = call_route(client, GET_UNIT.call(&page))?.read()?;
+    if view.decisions.is_empty() && !view.missing.is_empty() {
+        output.warn("a node's records are missing, and the others have no decision of this unit: check the id");
+    }
+    check_held_unit(&view).map_err(|fault| Failure::Faults(vec![fault]))
+}
+
 // Both commands send a change set, because the leader can compare that with an operator's signature.
 fn hold(arguments: &HoldArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let HoldArgs { unit, reason, until, duration, write } = arguments;
@@ -115,6 +126,10 @@ fn hold(arguments: &HoldArgs, client: &mut dyn Client, output: &Output) -> Comma
     for text in write.why.iter().chain([reason]) {
         check_hold_reason(&unit, text).map_err(Failure::new)?;
     }
+    if !write.accepted.accept.iter().any(|finding| finding == UNIT_UNKNOWN) {
+        check_unit(client, &unit, output)?;
+    }
+
     let now = verdict_supervision::clock::now();
     let after = TimestampMs(now.0.saturating_add(duration.as_ref().map_or(0, |it| it.0)));
     let HoldList { unit_hash, caller: author, .. } = read_holds(client, Some(&unit))?;

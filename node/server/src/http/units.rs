@@ -9,6 +9,7 @@ use verdict_actors::aliases::UNIT;
 use verdict_api as api;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds;
+use verdict_config::Code;
 use verdict_consensus::ChangeSet;
 use verdict_records::{ErasureResult, units};
 
@@ -91,6 +92,15 @@ pub(super) async fn post_hold(
     hold.unit = read_unit(&services, "unit", &hold.unit)?;
     api::check_hold_reason(&hold.unit, &hold.reason)
         .map_err(|message| Problem::parameter("reason", message))?;
+
+    if !hold.accept.iter().any(|finding| finding == api::UNIT_UNKNOWN) {
+        let cluster = records(&services);
+        let reading =
+            units::read_view(cluster, &services.runtime, &caller, &hold.unit, (None, 1), false);
+        api::check_held_unit(&reading.await?)
+            .map_err(|fault| Problem::of(Code::ChangeInvalid).with_faults(vec![fault]))?;
+    }
+
     let set = holds::place(&services.runtime, hold, &caller.name)?;
     apply(&services, &caller, set).await
 }

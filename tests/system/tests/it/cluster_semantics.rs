@@ -59,7 +59,8 @@ fn outbox_entries_reach_a_node_after_it_returns() {
     assert_eq!((waiting(&cluster, 0), waiting(&cluster, 1)), (Some(4), Some(4)));
 
     // A later hold must not stop the erasure.
-    let hold = json!({ "unit": "acc-1", "reason": "case 17", "until": "2999-01-01T00:00:00Z" });
+    let hold = json!({ "unit": "acc-1", "reason": "case 17", "until": "2999-01-01T00:00:00Z",
+        "accept": ["unit_unknown"] });
     let place_hold = || cluster.post(0, "/v1/holds", &hold, 0).map(|answer| answer.status);
     eventually(place_hold, |status| *status == Some(200));
 

@@ -73,6 +73,17 @@ fn a_unit_is_shown_held_released_and_erased() {
     );
     assert_eq!(seen["linked"][0]["units"][0]["decision_id"], ids[1]);
 
+    // A mistyped unit gets a hold only on purpose.
+    let mistyped = json!({"unit": "thrid", "reason": "case 17", "until": "2999-01-01T00:00:00Z"});
+    assert_eq!(node.post("/v1/holds", &mistyped).json()["faults"][0]["code"], "VD0618");
+    let hold_mistyped = |options: &[&str]| {
+        let line = ["decisions", "--url", &node.address, "hold", "thrid", "--for=2w", "--reason=r"];
+        run(&node.folder, KEY, &[&line[..], options].concat()).status.code()
+    };
+    assert_eq!(hold_mistyped(&[]), Some(3));
+    assert_eq!(hold_mistyped(&["--accept=unit_unknown", "--why=w", "--dry-run"]), Some(0));
+    assert_eq!(count(&node.get("/v1/holds").json(), "holds"), Some(0));
+
     let hold = json!({"unit": UNIT, "reason": "case 17", "until": "2999-01-01T00:00:00Z"});
     assert_eq!(node.post("/v1/holds", &hold).status, 200);
     let refused = node.delete(PATH).json();
@@ -89,7 +100,9 @@ fn a_unit_is_shown_held_released_and_erased() {
     for number in 0..10 {
         let unit = format!("card-in-parallel-{number}");
         let place = |reason: &str, until: &str| {
-            node.post("/v1/holds", &json!({"unit": unit, "reason": reason, "until": until})).json()
+            let hold =
+                json!({"unit": unit, "reason": reason, "until": until, "accept": ["unit_unknown"]});
+            node.post("/v1/holds", &hold).json()
         };
         std::thread::scope(|scope| {
             scope.spawn(|| place("investigation", "2999-01-01T00:00:00Z"));

@@ -265,8 +265,8 @@ fn a_restore_needs_the_present_secret_and_keeps_revocations_holds_and_erasures()
         assert_eq!(node.put(1, "key", name, &key).status, 200);
     }
     let hold = |unit: &str| {
-        let hold =
-            json!({ "unit": unit, "reason": unit.to_uppercase(), "until": "2999-01-01T00:00:00Z" });
+        let hold = json!({ "unit": unit, "reason": unit.to_uppercase(),
+            "until": "2999-01-01T00:00:00Z", "accept": ["unit_unknown"] });
         assert_eq!(node.post(1, "/v1/holds", &hold).status, 200);
     };
     hold("released");
