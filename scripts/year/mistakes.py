@@ -47,7 +47,8 @@ def roll_back(firm: Firm) -> None:
 
 def roll_back_everything(firm: Firm) -> None:
     revision = read_revision(firm)
-    publish_mistake(firm)
+    # The cluster refuses a rule that was rolled back, so each mistake has its own limit.
+    team.set_device_limit(firm, 2)
 
     printed = undo_mistake(firm, f"--to={revision}")
     expect_text("the notes of a rollback", printed, "list sanctions keeps", "list blocked_devices keeps")

@@ -13,6 +13,7 @@ pub const HARMS: &[&str] = &[
     "arm_changed",
     "dead",
     "definition_changed",
+    "ends_rollout",
     "exported_default",
     "field_renamed",
     FILE_UNREAD,

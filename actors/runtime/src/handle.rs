@@ -42,7 +42,6 @@ use crate::serving::ServingState;
 
 use batch::BatchOrder;
 pub use changes::plan::apply_offline;
-pub use changes::withdrawn_rules::{has_rule, list_rule_sets};
 pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;

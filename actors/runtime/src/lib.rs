@@ -56,8 +56,7 @@ pub use handle::{
     search, too_many_outcomes,
 };
 pub use handle::{
-    NOTE_CHARS_MAX, UnitPage, UnitRecord, events, has_rule, links, list_rule_sets, reviews,
-    samples, screening, unit_files,
+    NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening, unit_files,
 };
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;

@@ -3,10 +3,10 @@
 use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::{has_files, is_applied, is_expired_snooze};
 use verdict_cli::merge::{Edit, FolderObject, MergedChange, Strategy, WATCHED_REASON};
-use verdict_cli::objects::stale::{AddedRules, find_returns};
+use verdict_cli::objects::stale::find_returns;
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
-use verdict_consensus::{Catalogue, Change, HistoryEntry, Version};
+use verdict_consensus::{Catalogue, Change, HistoryEntry};
 
 use super::{FolderSync, learning, lists};
 
@@ -123,9 +123,6 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
     if !is_guarded(id) {
         return None;
     }
-    if let Some(conflict) = find_moved_rule(save, catalogue) {
-        return Some(conflict);
-    }
     let present = catalogue.get(id)?.json().ok()?;
     let saved = read_saved(id, save)?;
 
@@ -149,39 +146,13 @@ fn find_undone(id: &ObjectId, save: &Change, catalogue: &Catalogue) -> Option<Fa
         } else {
             "verdict apply DIR --no-merge".to_owned()
         };
-        Some(describe_undone(id, entry, &place, &override_command))
+        let message = format!(
+            "{id}: the file would take back a change by {} in revision {} ({:?}): {place}; run \
+             `verdict export DIR` and make your edit again, or overwrite with `{override_command}`",
+            entry.head.author.name, entry.head.revision, entry.head.why
+        );
+        Some(Fault::new(Code::ChangeConflict, "", message))
     })
-}
-
-/// Returns a conflict if a save adds a rule that a rollback took from another rule set of its flow.
-fn find_moved_rule(save: &Change, catalogue: &Catalogue) -> Option<Fault> {
-    let mut added = AddedRules::new(save, |id| catalogue.get(id)?.json().ok())?;
-    let entries =
-        || catalogue.history_entries().filter(|entry| entry.object.kind == ObjectKind::RuleSet);
-    let oldest = entries().filter(|entry| entry.head.restores.is_some()).last()?.head.revision;
-    let read = |version: &Version| -> Json {
-        let body = version.body.as_ref();
-        body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default()
-    };
-
-    entries().take_while(|entry| entry.head.revision >= oldest).find_map(|entry| {
-        let before = read(entry.before.as_ref()?);
-        let after = entry.after.as_ref().map(read);
-        let places = added.take_removed(&before, after.as_ref());
-
-        let is_moved = entry.head.restores.is_some() && entry.object != *added.id();
-        let place = places.first().filter(|_| is_moved)?;
-        Some(describe_undone(added.id(), entry, place, "verdict apply DIR --no-merge"))
-    })
-}
-
-fn describe_undone(id: &ObjectId, entry: &HistoryEntry, place: &str, command: &str) -> Fault {
-    let message = format!(
-        "{id}: the file would take back a change by {} in revision {} ({:?}): {place}; run \
-         `verdict export DIR` and make your edit again, or overwrite with `{command}`",
-        entry.head.author.name, entry.head.revision, entry.head.why
-    );
-    Fault::new(Code::ChangeConflict, "", message)
 }
 
 /// Returns the value of a save in the form of the present one, or null for the deletion of a flag.

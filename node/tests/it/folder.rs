@@ -230,7 +230,8 @@ async fn a_rule_that_was_rolled_back_does_not_return_in_another_rule_set() {
     write(&catalogue, "rules/payment.yaml", &moved);
     let synced = folder.synchronise().await.unwrap();
     let Synced::Refused(faults) = synced else { panic!("{synced:?}") };
-    assert!(faults[0].to_string().contains("(\"incident\"): rule bad"), "{}", faults[0]);
+    let message = faults[0].to_string();
+    assert!(message.contains("the rule bad returns") && message.contains("incident"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -195,6 +195,31 @@ async fn tested_rules_neither_take_back_a_published_rule_nor_change_in_the_test(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rolled_back_rule_returns_neither_in_a_rollout_nor_in_a_spare_rule_set() {
+    let world = World::start(|_| {}).await;
+    let good = world.handle.log().catalogue().revision();
+    let mut rule = json!({ "id": "bad", "when": "amount == 7", "then": { "outcome": "block" } });
+    let mut harmful = stored(&world, "rule_set/payment").await;
+    harmful["rules"].as_array_mut().unwrap().push(rule.clone());
+    assert_eq!(send(&world, put("rule_set", "payment", &harmful)).await.status, 200);
+    let rollback = json!({ "request_id": "back", "why": "incident", "to_revision": good });
+    assert_eq!(world.post("/v1/rollback", rollback).await.status, 200);
+
+    let rollout = json!({ "rollout": "r", "flow": "payment",
+        "changes": [{ "kind": "rule_set", "name": "payment", "body": harmful }] });
+    let refused = send(&world, put("rollout", "r", &rollout)).await;
+    assert!(refused.text.contains("the rule bad returns"), "{}", refused.text);
+
+    rule["id"] = json!("renamed");
+    let spare = json!({ "rule_set": "spare", "flow": "payment", "rules": [rule] });
+    accept_refused(&world, put("rule_set", "spare", &spare), "unused").await;
+
+    let mut flow = stored(&world, "flow/payment").await;
+    flow["rules"] = json!(["payment", "spare"]);
+    accept_refused(&world, put("flow", "payment", &flow), "withdrawn_challenger").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_challenger_takes_back_no_published_change_of_its_flow() {
     let world = World::start(|_| {}).await;
     let stale = stored(&world, "flow/payment").await;

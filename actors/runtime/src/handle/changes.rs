@@ -11,7 +11,7 @@ mod recent_requests;
 mod tested_rules;
 mod trials;
 mod watches;
-pub(crate) mod withdrawn_rules;
+mod withdrawn_rules;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -230,7 +230,9 @@ impl Changes<'_> {
     pub async fn check_at_once(self, proposal: Proposal) -> Result<CheckReport, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let proposal = mark_large_values(proposal);
-        let (_, check, activation) = self.check_proposal(proposal.clone(), None).await?;
+        let (_, mut check, activation) = self.check_proposal(proposal.clone(), None).await?;
+        // A saved draft ends no rollout, and an emergency needs one. Its publication is judged.
+        check.findings.retain(|finding| finding.kind != watches::ENDS_ROLLOUT);
         self.judge_harms(&proposal, check, activation.next).await
     }
 

@@ -160,20 +160,9 @@ pub(super) fn walk_history(
     with_values: bool,
     visit: &mut dyn FnMut(&HistoryEntry) -> bool,
 ) -> WalkEnd {
-    walk_kind(client, id.kind, Some(id.name.as_str()), with_values, visit)
-}
-
-/// Like [`walk_history`]. Without a name, it visits the changes of all objects of a kind.
-pub(super) fn walk_kind(
-    client: &dyn History,
-    kind: ObjectKind,
-    name: Option<&str>,
-    with_values: bool,
-    visit: &mut dyn FnMut(&HistoryEntry) -> bool,
-) -> WalkEnd {
     let mut filter = HistoryFilter {
-        kind: Some(kind),
-        name: name.map(str::to_owned),
+        kind: Some(id.kind),
+        name: Some(id.name.to_string()),
         bodies: (!with_values).then_some(false),
         ..HistoryFilter::default()
     };

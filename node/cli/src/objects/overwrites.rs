@@ -6,13 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 use verdict_api::{ChangeResponse, Object};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::Change;
 
 use super::authors::{LaterChange, walk_history};
-use super::reversals::find_rolled_back_rules;
-use super::stale::{AddedRules, Review};
-use crate::Failure;
-use crate::admin::changes;
+use super::stale::Review;
 use crate::client::Client;
 use crate::merge::{FolderSide, base_of};
 use crate::output::Output;
@@ -103,41 +99,6 @@ impl ObjectFile {
         let merged = side.merge(Some(present));
         if merged.has_conflict() { None } else { merged.value }
     }
-}
-
-/// Checks that a rollout's challenger has no rule that a rollback removed from its flow.
-///
-/// # Errors
-/// The rollbacks that the challenger would take back, or the catalogue cannot be read.
-pub(crate) fn refuse_rolled_back_rules(
-    client: &mut dyn Client,
-    id: &ObjectId,
-    body: &Json,
-) -> Result<(), Failure> {
-    if id.kind != ObjectKind::RuleSet {
-        return Ok(());
-    }
-
-    let flows = changes::list(client, ObjectKind::Flow)?;
-    let rule_sets = changes::list(client, ObjectKind::RuleSet)?;
-    let stored = |wanted: &ObjectId| {
-        let objects = if wanted.kind == ObjectKind::Flow { &flows } else { &rule_sets };
-        let found = objects.iter().find(|object| object.name == wanted.name.as_str())?;
-        Some(found.body.clone())
-    };
-    let put = Change::put(id.kind, id.name.as_str(), body.to_string());
-    let Some(added) = AddedRules::new(&put, stored) else { return Ok(()) };
-
-    let to_conflict = |rollback: &LaterChange| {
-        let message = format!(
-            "{}. That change is a rollback: remove or correct the rule, or add --overwrite",
-            rollback.describe_as("the file would take back")
-        );
-        Fault::new(Code::ChangeConflict, "", message)
-    };
-    let rollbacks = find_rolled_back_rules(&RefCell::new(client), vec![added], |_, _| true);
-    let conflicts: Faults = rollbacks.iter().map(to_conflict).collect();
-    if conflicts.is_empty() { Ok(()) } else { Err(Failure::Faults(conflicts)) }
 }
 
 /// Names, for each object of a rollback, the last undone change of each author.

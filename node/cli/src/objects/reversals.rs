@@ -7,15 +7,13 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
-use verdict_api::{HistoryEntry, ObjectVersion};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::authors::{
-    self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history, walk_kind,
+    self, History, LaterChange, WalkEnd, is_by_folder, places_of, undo, walk_history,
 };
 use super::later_changes::{Comparison, Reconciled};
-use super::stale::AddedRules;
 use crate::client::HttpClient;
 use crate::merge::{Edit, FolderSide, Strategy, base_of, wanted_value};
 
@@ -26,51 +24,7 @@ pub(super) fn find(
     reconciled: &Reconciled,
 ) -> Vec<LaterChange> {
     let changes = reconciled.changes.iter();
-    let mut found: Vec<LaterChange> =
-        changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect();
-
-    // `examine` has found the rules that return in their own rule set.
-    let to_added = |change: &Change| AddedRules::new(change, |id| comparison.stored(id));
-    let sets = reconciled.changes.iter().filter_map(to_added).collect();
-    let is_moved = |id: &ObjectId, entry: &HistoryEntry| entry.name != id.name.as_str();
-    found.extend(find_rolled_back_rules(client, sets, is_moved));
-    found
-}
-
-/// Returns the rollbacks that removed some of the added rules from a rule set of the same flow.
-/// `counts` selects among them, by the rule set that adds the rules.
-pub(super) fn find_rolled_back_rules(
-    client: &dyn History,
-    mut sets: Vec<AddedRules>,
-    counts: impl Fn(&ObjectId, &HistoryEntry) -> bool,
-) -> Vec<LaterChange> {
-    let mut found = Vec::new();
-    if sets.is_empty() {
-        return found;
-    }
-
-    // Values are slow to compare, and none from before the oldest rollback matters.
-    let mut oldest = None;
-    walk_kind(client, ObjectKind::RuleSet, None, false, &mut |entry| {
-        oldest = entry.restores.map(|_| entry.revision).or(oldest);
-        true
-    });
-    let Some(oldest) = oldest else { return found };
-
-    walk_kind(client, ObjectKind::RuleSet, None, true, &mut |entry| {
-        let Some(before) = &entry.before else { return entry.revision >= oldest };
-        let after = entry.after.as_ref().map(|version| &version.body);
-        for set in &mut sets {
-            let places = set.take_removed(&before.body, after);
-            if counts(set.id(), entry) && entry.restores.is_some() && !places.is_empty() {
-                let mut change = LaterChange::new(set.id(), entry, places, true);
-                change.is_undone = true;
-                found.push(change);
-            }
-        }
-        entry.revision >= oldest
-    });
-    found
+    changes.flat_map(|change| examine(client, comparison, change, reconciled)).collect()
 }
 
 /// Returns a conflict for each rollback of rules or of a flag that a merge would undo.
@@ -87,7 +41,6 @@ pub(super) fn find_undone_rollbacks(
         let id = comparison
             .present
             .keys()
-            .chain(comparison.folder.objects.keys())
             .filter(is_guarded)
             .find(|id| id.to_string() == change.object)?;
 
@@ -192,11 +145,7 @@ fn search(
         let touched = undo(entry, side, &mut open);
         certain &= touched.is_some();
         let is_sure = certain || (touched.is_some() && entry.patch.is_some());
-        let mut places = touched.unwrap_or_else(|| open.keys().cloned().collect());
-
-        for edit in edits.iter().filter(|edit| is_renamed_return(edit, entry)) {
-            places.extend(open.remove_entry(edit.label()).map(|(place, _)| place));
-        }
+        let places = touched.unwrap_or_else(|| open.keys().cloned().collect());
 
         // A place that is no longer open had the folder's value before this change.
         if entry.before.is_some() {
@@ -223,21 +172,4 @@ fn search(
     }
     found.retain(|change| !change.places.is_empty());
     found
-}
-
-/// Returns whether a new rule has the condition of a rule that a change has removed.
-fn is_renamed_return(edit: &Edit, entry: &HistoryEntry) -> bool {
-    let Some(condition) = edit.ours.as_ref().and_then(|rule| rule.get("when")) else {
-        return false;
-    };
-    let has_condition = |version: &ObjectVersion| {
-        version.body["rules"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(|rule| rule["when"] == *condition)
-    };
-    edit.theirs.is_none()
-        && entry.before.as_ref().is_some_and(has_condition)
-        && !entry.after.as_ref().is_some_and(has_condition)
 }

@@ -6,11 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
-use verdict_actors::{has_rule, list_rule_sets};
 use verdict_api::{HistoryEntry, ObjectVersion};
+use verdict_config::ObjectId;
 use verdict_config::flat::{Fields, Path, flatten};
-use verdict_config::{ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::Change;
 
 use super::authors::{LaterChange, is_by_folder};
 use crate::merge::normalise;
@@ -102,65 +100,6 @@ pub fn find_returns(id: &ObjectId, new: &Json, present: &Json, earlier: &Json) -
     let [new, present, earlier] = [new, present, earlier].map(|body| fields_of(id, body));
     let returns = differences(&new, &present).filter(|path| new.get(*path) == earlier.get(*path));
     returns.map(|path| place(path)).collect()
-}
-
-/// The rules that a rule set adds to its flow. A rollback may have taken them from another rule set.
-pub struct AddedRules {
-    id: ObjectId,
-    flow: String,
-    /// The rules whose last removal is not known yet.
-    open: Vec<Json>,
-}
-
-impl AddedRules {
-    /// Returns `None` unless a change adds a rule. `stored` reads the catalogue.
-    pub fn new(change: &Change, stored: impl Fn(&ObjectId) -> Option<Json>) -> Option<Self> {
-        let id = change.object().ok().filter(|id| id.kind == ObjectKind::RuleSet)?;
-        let body: Json = serde_json::from_slice(change.body.as_deref()?).ok()?;
-        let flow = body["flow"].as_str()?.to_owned();
-        let read = |kind: ObjectKind, name: &str| {
-            stored(&ObjectId { kind, name: ObjectName::new(kind, name).ok()? })
-        };
-
-        let mut names = list_rule_sets(read(ObjectKind::Flow, &flow)?.to_string().as_bytes());
-        names.push(change.name.clone());
-
-        let mut open = normalise_rules(&body)["rules"].as_array()?.clone();
-        for name in &names {
-            let Some(set) = read(ObjectKind::RuleSet, name) else { continue };
-            let set = normalise_rules(&set);
-            open.retain(|rule| !has_rule(&set, rule));
-        }
-        (!open.is_empty()).then_some(Self { id, flow, open })
-    }
-
-    /// Returns the rule set that adds the rules.
-    #[must_use]
-    pub const fn id(&self) -> &ObjectId {
-        &self.id
-    }
-
-    /// Takes the next older change of any rule set, and returns the places of the rules that it removed.
-    /// `after` is `None` for a deletion, and null if the history has lost the value.
-    pub fn take_removed(&mut self, before: &Json, after: Option<&Json>) -> Vec<String> {
-        if before["flow"] != self.flow || after.is_some_and(Json::is_null) {
-            return Vec::new();
-        }
-
-        let before = normalise_rules(before);
-        let after = after.map(normalise_rules).unwrap_or_default();
-        let is_removed = |rule: &mut Json| has_rule(&before, rule) && !has_rule(&after, rule);
-        let removed = self.open.extract_if(.., is_removed);
-        removed.map(|rule| format!("rule {}", rule["id"].as_str().unwrap_or_default())).collect()
-    }
-}
-
-fn normalise_rules(set: &Json) -> Json {
-    let kind = ObjectKind::RuleSet;
-    match ObjectName::new(kind, set["rule_set"].as_str().unwrap_or_default()) {
-        Ok(name) => normalise(&ObjectId { kind, name }, set).into_owned(),
-        Err(_) => set.clone(),
-    }
 }
 
 /// Names the part of an object that has a field, as a merge does.

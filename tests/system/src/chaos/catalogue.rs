@@ -25,7 +25,7 @@ fn flag(variant: &str, value: Json) -> Json {
     json!({ "state": "ENABLED", "variants": { variant: value }, "defaultVariant": variant })
 }
 
-/// Returns the changes of an epoch.
+/// Returns the changes of an epoch. Its rules are its own, because a node refuses a rolled-back rule.
 #[must_use]
 pub fn epoch(number: u64) -> Vec<Json> {
     let variant = format!("e{number}");
@@ -38,10 +38,10 @@ pub fn epoch(number: u64) -> Vec<Json> {
               "then": { "points": 1 + number % 50, "reason": format!("E{number}") } },
             { "id": "blocked", "category": "fraud", "severity": "high",
               "when": "listed(\"blocked\", card)",
-              "then": { "points": 100 + number % 300, "outcome": "review", "reason": "BLOCKED" } },
+              "then": { "points": 100 + number % 300, "outcome": "review", "reason": format!("BLOCKED{number}") } },
             { "id": "busy", "category": "fraud", "severity": "medium",
               "when": format!("window_count(\"1h\", card) > {}", number % 7),
-              "then": { "points": 20, "reason": "BUSY" } },
+              "then": { "points": 20, "reason": format!("BUSY{number}") } },
         ],
     });
     vec![

@@ -221,25 +221,37 @@ fn a_draft_of_rules_outlasts_a_rollback_and_undoes_nothing_in_silence() {
     assert_eq!(shown["body"]["rules"][0]["when"], "name == 'n3'");
 
     // A rollout does not bring a rolled-back rule back either, but it may try a corrected one.
+    let served = operator.run(&["rules", "show", "merchant_risk"]);
     let write_condition = |condition: &str| {
-        let mut body = shown["body"].clone();
-        body["rules"][0]["when"] = json!(condition);
-        std::fs::write(&file, format!("{body:#}")).unwrap();
+        let mut body = served["body"].clone();
+        let rule = json!({ "id": "new", "when": condition, "then": { "outcome": "review" } });
+        body["rules"].as_array_mut().unwrap().push(rule);
+        std::fs::write(operator.path("risk.yaml"), format!("{body:#}")).unwrap();
     };
-    let is_rollout_refused = |options: &[&str]| {
-        let create = ["rollout", "create", "again", "--flow", "merchant_onboarding", "--dry-run"];
-        let arguments = [&create[..], &["--rules", "extra.yaml"], options].concat();
-        let result = operator.run_with(&operator.key, &arguments);
-        let message = format!("{}{}", result.stdout, result.stderr);
-        result.code == Some(3) && message.contains("That change is a rollback")
+    let roll_out = |options: &[&str]| {
+        let create = ["rollout", "create", "again", "--flow", "merchant_onboarding"];
+        operator
+            .run_with(&operator.key, &[&create[..], &["--rules", "risk.yaml"], options].concat())
     };
     write_condition("name == 'harmful'");
-    operator.run(&["rules", "publish", "extra.yaml", "--overwrite"]);
-    operator.run(&["rollback", "--to", &shown["revision"].to_string()]);
-    assert!(is_rollout_refused(&[]));
-    assert!(!is_rollout_refused(&["--overwrite"]));
+    operator.run(&["rules", "publish", "risk.yaml"]);
+    let good = served["revision"].to_string();
+    operator.run(&["rollback", "--to", &good, "--object", "rule_set/merchant_risk"]);
+
+    let refused = roll_out(&[]);
+    assert_eq!(refused.code, Some(3), "{}", refused.stderr);
+    assert!(refused.stderr.contains("the rule new returns"), "{}", refused.stderr);
+
+    let created = json!([{ "kind": "rollout", "name": "again", "op": "put" }]);
+    let accepted =
+        roll_out(&["--accept", "withdrawn_challenger", "--why", "once more", "--dry-run"]);
+    assert_eq!(accepted.json()["applied"], created);
+    assert_eq!(accepted.json()["findings"][0]["finding"], "withdrawn_challenger");
+
     write_condition("name == 'corrected'");
-    assert!(!is_rollout_refused(&[]));
+    assert_eq!(roll_out(&[]).json()["applied"], created);
+    let rollout = operator.run(&["rollout", "show", "again"]);
+    assert_eq!(rollout["challenger"], json!(["rule_set/merchant_risk"]));
 }
 
 #[test]

@@ -181,12 +181,12 @@ fn a_commit_of_a_hotfix_does_not_undo_its_rollback() {
         &node.folder.join("git"),
         &[("flows/pay.yaml", &flow), ("rules/extra.yaml", &extra.to_string())],
     );
-    assert_prints(&node, "apply git", CONFLICT, "(\"incident\"): rule hers");
-    run(&node, "apply git --prefer-folder --dry-run", 0);
+    assert_prints(&node, "apply git", CONFLICT, "withdrawn_challenger: the rule hers returns");
+    run(&node, "apply git --accept withdrawn_challenger --why wanted --dry-run", 0);
 
     std::fs::remove_file(node.folder.join("git/rules/extra.yaml")).unwrap();
     write_rules(&node, "git", &with_third_rule(rules(100, 1)));
-    run(&node, "apply git --prefer-folder", 0);
+    run(&node, "apply git --prefer-folder --accept withdrawn_challenger --why wanted", 0);
     assert_eq!(rule_ids(&node).len(), 3);
 }
 

@@ -174,6 +174,10 @@ fn compare(
         let next = compile(&objects, compiled.or(Some(&*serving)), options(true));
         harms.extend(next.report.findings.into_iter().filter(ObjectFinding::is_harm));
         next_state = next.state;
+
+        if !harms.iter().any(|harm| harm.kind == "withdrawn_challenger") {
+            harms.extend(find_withdrawn_rules(&catalogue, &set.changes, &objects));
+        }
     }
 
     let before = compile(&present, Some(&serving), options(!harms.is_empty()));
@@ -188,9 +192,6 @@ fn compare(
         if written_state(&set.changes).is_none() {
             harms.extend(find_dropped_flags(&set.changes, state, before_state));
         }
-    }
-    if !harms.iter().any(|harm| harm.kind == "withdrawn_challenger") {
-        harms.extend(find_withdrawn_rules(&catalogue, &set.changes));
     }
 
     // The end of an experiment can leave the rule set of an arm behind, and must not wait for that.

@@ -18,7 +18,8 @@ use verdict_consensus::experiments::{find_experiment, read_experiment};
 use verdict_consensus::rollouts::{read_all, written_state};
 use verdict_consensus::{Catalogue, Change, Op};
 
-use super::withdrawn_rules::EFFECTIVE_FIELDS;
+/// The fields of a rule that decide whom it hits, and with which effect.
+const EFFECTIVE_FIELDS: [&str; 4] = ["when", "table", "flag", "then"];
 
 /// The earlier versions of an object with which a tested one is compared.
 const VERSIONS_MAX: usize = 100;

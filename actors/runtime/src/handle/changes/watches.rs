@@ -1,12 +1,15 @@
 //! The findings about changes that end a rollout, or the watch of its promotion.
 
 use verdict_compiler::ObjectFinding;
-use verdict_config::definition::{RolloutAction, RolloutPhase, RolloutState};
-use verdict_config::{ObjectId, ObjectKind};
+use verdict_config::definition::{ChangeDraft, RolloutAction, RolloutPhase, RolloutState};
+use verdict_config::{FromText, ObjectId, ObjectKind};
 use verdict_consensus::rollouts::{changed_base, read, read_all, written_state};
 use verdict_consensus::{Catalogue, ChangeSet};
 
 use super::plans::preview;
+
+/// The finding about a change that ends a rollout of rules before its promotion.
+pub(super) const ENDS_ROLLOUT: &str = "ends_rollout";
 
 pub(super) fn is_promoted(catalogue: &Catalogue, key: &str) -> bool {
     let state = read(catalogue, key).and_then(|rollout| rollout.state);
@@ -59,13 +62,25 @@ fn describe_end(
         return None;
     }
 
-    let base = changed_base(preview(catalogue, set)?.objects_by_id(), state)?;
+    let next = preview(catalogue, set)?;
+    let base = changed_base(next.objects_by_id(), state)?;
     let (kind, name) = base.split_once('/')?;
     let is_rule_set = kind == ObjectKind::RuleSet.as_str();
     let mut named = put.iter().filter(|id| id.name.as_str() == name);
     let object = named.find(|id| is_rule_set == (id.kind == ObjectKind::RuleSet))?;
 
-    let (kind, effect) = if !state.phase.is_promoted() {
+    // A rollout that is on its way back, or that the same change deletes, has nothing to lose.
+    let goes_on = state.phase != RolloutPhase::RollingBack && read(&next, key).is_some();
+    let tests_rules = state.bases.keys().any(|id| id.starts_with("rule_set/"));
+    let is_refused = !state.phase.is_promoted() && goes_on && tests_rules && !is_emergency(set);
+
+    let (kind, effect) = if is_refused {
+        let effect = format!(
+            "the rollout {key}, whose rules are not promoted yet: wait for its end, or run `verdict \
+             admin rollout abort {key}` first"
+        );
+        (ENDS_ROLLOUT, effect)
+    } else if !state.phase.is_promoted() {
         ("ends_watch", format!("the rollout {key}, and its challenger gets no more traffic"))
     } else if is_rule_set {
         // The promoted rules may stay beside the edit, whereas a new model replaces the watched one.
@@ -82,4 +97,11 @@ fn describe_end(
     };
     let message = format!("this change of {base} ends {effect}");
     Some(ObjectFinding::new(object.clone(), kind, String::new(), message))
+}
+
+/// Returns whether a change set publishes a draft in an emergency.
+fn is_emergency(set: &ChangeSet) -> bool {
+    let puts = set.changes.iter().filter(|change| change.kind == ObjectKind::ChangeDraft);
+    let drafts = puts.filter_map(|change| ChangeDraft::from_text(change.body.as_deref()?).ok());
+    drafts.filter_map(|draft| draft.published).any(|publication| publication.emergency.is_some())
 }

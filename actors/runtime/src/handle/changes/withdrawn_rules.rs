@@ -1,118 +1,210 @@
-//! The finding about a single rule that a rollout has withdrawn, and that a change brings back.
+//! The finding about a single rule that a rollout or a rollback has withdrawn, and that a change
+//! brings back.
 //!
-//! The hash of a withdrawn challenger covers the whole rule set, so an edit of any other rule in the
-//! same file would hide its return. So would a move to another rule set of the flow.
+//! The search compares the rules that a flow runs. So neither a new id, nor another rule set, nor an
+//! edit of another rule in the same file hides the return.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value as Json;
-use verdict_compiler::{CatalogueObjects, ObjectFinding};
-use verdict_config::definition::RolloutPhase;
+use serde_json::json;
+use verdict_compiler::{CatalogueObjects, ObjectFinding, starts_rollout};
+use verdict_config::definition::{RolloutPhase, RuleDefinition, RuleSetDefinition};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::{Rollout, read_all, written_state};
 use verdict_consensus::{Catalogue, Change};
 
-/// The fields of a rule that decide whom it hits, and with which effect.
-pub(super) const EFFECTIVE_FIELDS: [&str; 4] = ["when", "table", "flag", "then"];
+/// The earlier versions of a flow's rules in which the search looks for a rollback.
+const VERSIONS_MAX: usize = 100;
 
+/// The place of a rule.
+struct RulePlace {
+    rule_set: ObjectId,
+    id: String,
+}
+
+/// Rules by their condition and effect.
+type Rules = BTreeMap<String, RulePlace>;
+
+/// Returns a finding for each flow that gets a withdrawn rule back. `promoted` has the objects after
+/// the changes, and after the promotion of each rollout that they start.
 pub(super) fn find_withdrawn_rules(
     catalogue: &Catalogue,
     changes: &[Change],
+    promoted: &CatalogueObjects,
 ) -> Vec<ObjectFinding> {
-    let adds_rules =
-        |change: &Change| matches!(change.kind, ObjectKind::RuleSet | ObjectKind::Flow);
-    // A later rollout may promote the same rule, with its guardrails.
-    if !changes.iter().any(adds_rules) || written_state(changes).is_some() {
+    // A rollout is judged at its start, and not again at its promotion.
+    if written_state(changes).is_some() && !changes.iter().any(starts_rollout) {
         return Vec::new();
     }
 
     let present = CatalogueObjects::from(catalogue);
-    let next = present.changed(changes);
-    let is_withdrawn = |rollout: &Rollout| {
-        rollout.state.as_ref().is_some_and(|state| state.phase == RolloutPhase::RolledBack)
-    };
+    let published = present.changed(changes);
     let mut findings = Vec::new();
-    for rollout in read_all(catalogue).filter(is_withdrawn) {
-        let challengers = rollout.definition.changes.iter();
-        for challenger in challengers.filter(|change| change.kind == ObjectKind::RuleSet) {
-            let tested = TestedSet { name: &challenger.name, body: &challenger.body };
-            findings.extend(find_rule(catalogue, &rollout, &tested, &present, &next));
+
+    for object in catalogue.of_kind(ObjectKind::Flow) {
+        let flow = &object.id;
+        let old_sets = read_rule_sets(flow, |id| read_text(&present, id));
+        let new_sets = read_rule_sets(flow, |id| read_text(promoted, id));
+        if old_sets == new_sets {
+            continue;
         }
+
+        let running = list_rules(old_sets);
+        let mut added = list_rules(new_sets);
+        added.retain(|effect, _| !running.contains_key(effect));
+        if added.is_empty() {
+            continue;
+        }
+
+        // A later rollout may try the rule of an earlier one again, because it has guardrails.
+        let mut unguarded = list_rules(read_rule_sets(flow, |id| read_text(&published, id)));
+        unguarded.retain(|effect, _| added.contains_key(effect));
+
+        let of_rollout = read_all(catalogue)
+            .find_map(|rollout| find_in_rollout(catalogue, &rollout, flow, &unguarded));
+        findings.extend(of_rollout.or_else(|| find_in_rollbacks(catalogue, flow, added)));
     }
     findings
 }
 
-/// A rule set of a withdrawn challenger.
-struct TestedSet<'a> {
-    name: &'a str,
-    body: &'a Json,
-}
-
-impl TestedSet<'_> {
-    /// Returns the values that this rule set and the others of its flow have among some objects.
-    fn read_with_flow(&self, objects: &CatalogueObjects) -> BTreeMap<ObjectId, Json> {
-        let find = |kind: ObjectKind, name: &str| {
-            objects.objects.get(&ObjectId { kind, name: ObjectName::new(kind, name).ok()? })
-        };
-
-        let mut names = BTreeSet::from([self.name.to_owned()]);
-        if let Some(flow) = self.body["flow"].as_str().and_then(|name| find(ObjectKind::Flow, name))
-        {
-            names.extend(list_rule_sets(&flow.body));
-        }
-
-        let sets = names.iter().filter_map(|name| find(ObjectKind::RuleSet, name));
-        sets.filter_map(|set| Some((set.id.clone(), set.json().ok()?))).collect()
-    }
-}
-
-fn find_rule(
+/// Finds an added rule that was part of a withdrawn challenger.
+fn find_in_rollout(
     catalogue: &Catalogue,
     rollout: &Rollout,
-    tested: &TestedSet<'_>,
-    present: &CatalogueObjects,
-    next: &CatalogueObjects,
+    flow: &ObjectId,
+    added: &Rules,
 ) -> Option<ObjectFinding> {
-    let present = tested.read_with_flow(present);
-    let wanted = tested.read_with_flow(next);
-
-    let mut returning = Vec::new();
-    for (id, set) in &wanted {
-        let rules = set["rules"].as_array().into_iter().flatten();
-        returning.extend(rules.filter(|rule| has_rule(tested.body, rule)).map(|rule| (id, rule)));
+    if rollout.state.as_ref()?.phase != RolloutPhase::RolledBack {
+        return None;
     }
-    returning.retain(|(_, rule)| !present.values().any(|set| has_rule(set, rule)));
-    if returning.is_empty() {
+
+    let changes = rollout.definition.changes.iter();
+    let tested: BTreeSet<String> = changes
+        .filter(|change| change.kind == ObjectKind::RuleSet)
+        .filter_map(|change| serde_json::from_value::<RuleSetDefinition>(change.body.clone()).ok())
+        .filter(|set| set.flow == flow.name.as_str())
+        .flat_map(|set| set.rules)
+        .map(|rule| describe_effect(&rule))
+        .collect();
+    if !added.keys().any(|effect| tested.contains(effect)) {
         return None;
     }
 
     // The rules that the challenger shared with its champion did no harm.
-    let withdrawal = catalogue.at_revision(rollout.state_revision).ok()?;
-    let champion = tested.read_with_flow(&CatalogueObjects::from(&withdrawal));
-    returning.retain(|(_, rule)| !champion.values().any(|set| has_rule(set, rule)));
-    let (id, rule) = *returning.first()?;
+    let withdrawal = CatalogueObjects::from(&catalogue.at_revision(rollout.state_revision).ok()?);
+    let champion = list_rules(read_rule_sets(flow, |id| read_text(&withdrawal, id)));
+    let (_, rule) = added
+        .iter()
+        .find(|(effect, _)| tested.contains(*effect) && !champion.contains_key(*effect))?;
 
     let message = format!(
         "all units get the rule {} that the rollout {} withdrew, without guardrails: correct the \
          rule, or try it in a new rollout",
-        rule["id"].as_str()?,
-        rollout.definition.rollout
+        rule.id, rollout.definition.rollout
     );
-    Some(ObjectFinding::new(id.clone(), "withdrawn_challenger", String::new(), message))
+    Some(ObjectFinding::new(rule.rule_set.clone(), "withdrawn_challenger", String::new(), message))
 }
 
-/// Returns the names of the rule sets that a flow runs.
-#[must_use]
-pub fn list_rule_sets(flow: &[u8]) -> Vec<String> {
+/// Finds an added rule whose last removal from the flow was a rollback. It undoes the history in
+/// memory, from the newest change set to the oldest rollback.
+fn find_in_rollbacks(
+    catalogue: &Catalogue,
+    flow: &ObjectId,
+    mut added: Rules,
+) -> Option<ObjectFinding> {
+    let mut entries: Vec<_> = catalogue
+        .history_entries()
+        .filter(|entry| entry.object.kind == ObjectKind::RuleSet || entry.object == *flow)
+        .collect();
+    let oldest = entries.iter().rposition(|entry| entry.head.restores.is_some())?;
+    entries.truncate(oldest + 1);
+
+    let mut older: BTreeMap<ObjectId, Option<&[u8]>> = BTreeMap::new();
+    let mut versions = 0;
+    for change_set in entries.chunk_by(|left, right| left.head.revision == right.head.revision) {
+        for entry in change_set {
+            let text = entry.before.as_ref().and_then(|version| version.body.as_deref());
+            older.insert(entry.object.clone(), text);
+        }
+        let sets = read_rule_sets(flow, |id| match older.get(id) {
+            Some(text) => *text,
+            None => catalogue.get(id).map(|object| &*object.body),
+        });
+        let is_concerned = change_set
+            .iter()
+            .any(|entry| entry.object == *flow || sets.contains_key(&entry.object));
+        if !is_concerned {
+            continue;
+        }
+
+        let running = list_rules(sets);
+        let head = &change_set.first()?.head;
+        let removed = added.iter().find(|(effect, _)| running.contains_key(*effect));
+        if let Some((_, rule)) = removed.filter(|_| head.restores.is_some()) {
+            let message = format!(
+                "the rule {} returns, which {} rolled back in revision {} ({:?}): remove or \
+                 correct the rule",
+                rule.id, head.author.name, head.revision, head.why
+            );
+            let object = rule.rule_set.clone();
+            return Some(ObjectFinding::new(
+                object,
+                "withdrawn_challenger",
+                String::new(),
+                message,
+            ));
+        }
+
+        added.retain(|effect, _| !running.contains_key(effect));
+        versions += 1;
+        if added.is_empty() || versions == VERSIONS_MAX {
+            break;
+        }
+    }
+    None
+}
+
+fn read_text<'a>(objects: &'a CatalogueObjects, id: &ObjectId) -> Option<&'a [u8]> {
+    objects.objects.get(id).map(|object| &*object.body)
+}
+
+/// Returns the texts of the rule sets that a flow runs.
+fn read_rule_sets<'a>(
+    flow: &ObjectId,
+    read: impl Fn(&ObjectId) -> Option<&'a [u8]>,
+) -> BTreeMap<ObjectId, &'a [u8]> {
+    let Some(text) = read(flow) else { return BTreeMap::new() };
     let references =
-        ObjectKind::Flow.object_type().references_in_text(flow, &|_, _| BTreeSet::new());
-    let sets = references.into_iter().filter(|found| found.kinds.contains(&ObjectKind::RuleSet));
-    sets.map(|found| found.name).collect()
+        ObjectKind::Flow.object_type().references_in_text(text, &|_, _| BTreeSet::new());
+
+    let kind = ObjectKind::RuleSet;
+    let mut sets = BTreeMap::new();
+    for reference in references.into_iter().filter(|found| found.kinds.contains(&kind)) {
+        let Ok(name) = ObjectName::new(kind, reference.name.as_str()) else { continue };
+        let id = ObjectId { kind, name };
+        if let Some(text) = read(&id) {
+            sets.insert(id, text);
+        }
+    }
+    sets
 }
 
-/// Returns whether a rule set has a rule with the same condition and effect, under any id.
-#[must_use]
-pub fn has_rule(set: &Json, rule: &Json) -> bool {
-    let mut rules = set["rules"].as_array().into_iter().flatten();
-    rules.any(|other| EFFECTIVE_FIELDS.iter().all(|field| other[field] == rule[field]))
+fn list_rules(sets: BTreeMap<ObjectId, &[u8]>) -> Rules {
+    let mut rules = Rules::new();
+    for (rule_set, text) in sets {
+        let Ok(set) = serde_json::from_slice::<RuleSetDefinition>(text) else { continue };
+        for rule in set.rules {
+            let effect = describe_effect(&rule);
+            rules.insert(effect, RulePlace { rule_set: rule_set.clone(), id: rule.id });
+        }
+    }
+    rules
+}
+
+/// Returns the fields that decide whom a rule hits, and with which effect. The typed rule has one
+/// spelling, so a default that a file writes out is no change.
+fn describe_effect(rule: &RuleDefinition) -> String {
+    let mut effect = json!([rule.when, rule.table, rule.flag, rule.then]);
+    effect.sort_all_objects();
+    effect.to_string()
 }

@@ -11,7 +11,6 @@ use crate::admin::changes::{self, WriteArgs};
 use crate::admin::experiments::read_object;
 use crate::admin::models::{ModelFolder, put_keeping_ownership, wait_until_loaded};
 use crate::client::Client;
-use crate::objects::overwrites::refuse_rolled_back_rules;
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data, train};
 
@@ -40,9 +39,6 @@ pub struct CreateArgs {
     /// Replace a rule set or a flow by the one in a file.
     #[arg(long, value_name = "FILE")]
     rules: Vec<PathBuf>,
-    /// Accept a file of --rules although it has a rule that a rollback removed.
-    #[arg(long)]
-    overwrite: bool,
     /// Raise the allocation of a running experiment.
     #[arg(long, value_name = "KEY")]
     experiment: Option<String>,
@@ -121,9 +117,6 @@ fn read_challenger(
     let mut objects = Vec::new();
     for file in &arguments.rules {
         let object = read_object(file, &[ObjectKind::RuleSet, ObjectKind::Flow])?;
-        if !arguments.overwrite {
-            refuse_rolled_back_rules(client, &object.id, &object.body)?;
-        }
         objects
             .push(json!({ "kind": object.id.kind, "name": object.id.name, "body": object.body }));
     }

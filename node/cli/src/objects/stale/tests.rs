@@ -1,4 +1,5 @@
 use serde_json::json;
+use verdict_config::{ObjectKind, ObjectName};
 
 use super::*;
 

@@ -446,4 +446,17 @@ fn an_approved_draft_is_rolled_out_and_back_without_another_approval() {
     );
     eventually(phase, |it| it == "rolled_back");
     assert!(team.stages(revision).to_string().contains("rollout"));
+
+    // A rollout of the same rule set does not hold up an emergency.
+    let mut next = team.save("drafter", "next", &[put("rule_set", "limits", &rules(40))]);
+    team.ok("releaser", "POST /v1/drafts/next/approve", &next);
+    next["rollout"] = json!({ "flow": "pay" });
+    team.ok("releaser", "POST /v1/drafts/next/publish", &next);
+    let phase = || team.get("viewer", "/v1/rollouts/next")["phase"].clone();
+    eventually(phase, |phase| !phase.is_null());
+
+    let mut urgent = team.save("operator", "urgent", &[put("rule_set", "limits", &rules(30))]);
+    urgent["emergency"] = json!("an attack at night");
+    let published = team.ok("operator", "POST /v1/drafts/urgent/publish", &urgent);
+    assert_eq!(published["state"], "published");
 }

@@ -140,10 +140,10 @@ fn a_shadow_is_compared_waits_for_its_approval_and_ends_with_an_edit_by_hand() {
     let rule = json!({ "id": "new", "when": "amount == 7", "then": { "points": 1 } });
     unrelated["rules"].as_array_mut().unwrap().push(rule);
     let trial = json!({ "changes": [put("rule_set", "limits", &unrelated)], "dry_run": true });
-    let warned = send(&shop.cluster, 0, "/v1/changes", trial).body;
-    assert!(warned["findings"].to_string().contains("ends_watch"), "{warned}");
+    let refused = send(&shop.cluster, 0, "/v1/changes", trial).body;
+    assert!(refused["faults"].to_string().contains("ends_rollout"), "{refused}");
 
-    early["accept"] = json!(["withdrawn_challenger"]);
+    early["accept"] = json!(["withdrawn_challenger", "ends_rollout"]);
     assert_eq!(send(&shop.cluster, 0, "/v1/changes", early).status, 200);
     shop.wait(0, "/v1/alerts", fires("rollout_failed"));
     assert!(shop.get(0, REPORT)["reason"].to_string().contains("rule_set/limits"));

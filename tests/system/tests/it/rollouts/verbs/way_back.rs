@@ -46,7 +46,7 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
         json!({ "rollout": "s", "aliases": {}, "changes": [stricter], "steps": [{ "share": 50 }] });
     change(&cluster, &[put("rollout", "s", &rollout(members))]);
     let edit = json!({ "changes": [rules("kept", "amount > 4")], "dry_run": true });
-    for finding in ["ends_watch", "unwatched_rules"] {
+    for finding in ["ends_rollout", "unwatched_rules"] {
         revision_of(&send(&cluster, 0, "/v1/rollouts/s:force", json!({})));
         let tried = send(&cluster, 0, "/v1/changes", edit.clone()).body;
         assert!(tried.to_string().contains(finding), "{tried}");
