@@ -83,7 +83,8 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ),
     (
         "sets",
-        "actors config consensus decisions experiments history journal learning rules supervision",
+        "actors config consensus decisions experiments history journal labels learning rules \
+         supervision",
     ),
     (
         "cli",

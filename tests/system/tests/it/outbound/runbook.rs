@@ -10,13 +10,14 @@ use crate::dependencies::packages;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// The places in which the sources name an alert, without white space.
-const NAMING: [&str; 6] = [
+const NAMING: [&str; 7] = [
     r#"_ALERT:&str="(\w+)""#,
     r#"(?:Alert::new|set_trouble)\("(\w+)""#,
     r#"\("(\w+)",(?:AlertSeverity::)?(?:Info|Warning|Critical)\b"#,
     r#"=>"(rollout_\w+)""#,
     r#"\("(archive_\w+)","#,
     r#""(\w+_behind)","#,
+    r#"InputCondition\{name:"(\w+)""#,
 ];
 
 fn find_all(pattern: &str, text: &str) -> Vec<String> {
@@ -31,6 +32,7 @@ fn add_alerts(path: &Path, names: &mut BTreeSet<String>) {
     if text.contains("Alert::new(")
         || text.contains(".set_trouble(")
         || text.contains("fn troubles(")
+        || text.contains("fn input_conditions(")
     {
         let text: String = text.split_whitespace().collect();
         names.extend(NAMING.iter().flat_map(|pattern| find_all(pattern, &text)));
@@ -44,8 +46,9 @@ fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
     for package in packages() {
         let is_of_node =
             |folder: &str| package.folder.ancestors().any(|path| path.ends_with(folder));
+        let folders = ["actors", "models/monitoring", "node/gateway", "node/server"];
         let is_program = package.folder.ends_with("node");
-        if is_program || ["actors", "node/gateway", "node/server"].into_iter().any(is_of_node) {
+        if is_program || folders.into_iter().any(is_of_node) {
             add_alerts(&package.folder.join("src"), &mut alerts);
         }
     }
