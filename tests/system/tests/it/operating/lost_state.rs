@@ -33,6 +33,12 @@ fn a_first_node_without_its_state_founds_no_second_cluster() {
     };
     check("is an operator's key of the cluster");
     std::fs::remove_file(key).unwrap();
+
+    // On loopback, the node would wait for less than the members' longest pause between calls.
+    let settings = std::fs::read_to_string(dir.join("node.toml")).unwrap();
+    let address = regex::Regex::new(r#"peer_address = "127.0.0.1:(\d+)""#).unwrap();
+    let on_network = "peer_address = \"0.0.0.0:$1\"\npeer_advertise = \"127.0.0.1:$1\"";
+    write_files(dir, &[("node.toml", &address.replace(&settings, on_network))]);
     check("calls it as \"node-1.");
 }
 
