@@ -87,7 +87,9 @@ impl Source<'_> {
             Computed::Window(key) => *version.windows.get(&key)?,
             Computed::Feature(at) => *version.features.get(&at)?,
         };
-        (position < record.open.windows.len()).then(|| record.computed(position))
+        let is_bound = !record.open.windows_read && matches!(computed, Computed::Window(_));
+        let value = || record.computed(position).filter(|_| !is_bound);
+        (position < record.open.windows.len()).then(value)
     }
 
     /// Fills the lacking cells with their partial values, which stay if no better ones are computed.

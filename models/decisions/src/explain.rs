@@ -130,14 +130,14 @@ impl Explainer<'_> {
 
     fn windows(&self) -> Vec<NamedValue> {
         let flow = self.flow();
-        let values = flow.windows.iter().zip(&self.session.windows.values);
+        let values = flow.windows.iter().enumerate();
         values
-            .map(|(read, value)| {
+            .map(|(position, read)| {
                 let sensitive = read.value_field.is_some_and(|slot| flow.is_sensitive(slot));
                 let hidden = self.hides(&read.text, sensitive);
                 NamedValue {
                     name: read.text.as_str().into(),
-                    value: ShownValue::of(value.as_ref(), hidden),
+                    value: ShownValue::of(self.session.windows.shown(position), hidden),
                 }
             })
             .collect()

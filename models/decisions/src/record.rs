@@ -86,7 +86,7 @@ pub struct OpenRecord {
     /// The values of the flow's windows, then those of its features. Values that reveal sensitive
     /// data are in the other part.
     pub windows: Vec<Option<StoredValue>>,
-    /// Whether the windows were read.
+    /// Whether the windows were read. Otherwise their values are bounds.
     pub windows_read: bool,
     /// Maximum age of the window data from other nodes.
     pub window_lag_ms: Option<u64>,

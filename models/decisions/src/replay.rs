@@ -312,6 +312,10 @@ pub(crate) fn restore_session(
             || (open.windows_partial && has_mark(&open.answer, WINDOWS_EVICTED)),
         ..Windows::default()
     });
+    if !open.windows_read {
+        let bounds = session.queries.iter().map(|query| record.computed(query.position)).collect();
+        session.set_window_bounds(bounds);
+    }
     let calls = apply_recorded_outputs(&mut session, record, scratch, |call, position| {
         let stored = open.calls.get(position)?;
         (stored.content_hash == call.content_hash).then_some(stored)

@@ -22,11 +22,11 @@ mod control_group;
 mod enforcement;
 mod ensembles;
 pub(crate) mod evidence;
-mod exact;
 mod exposures;
 mod features;
 mod hits;
 mod marks;
+mod outage;
 mod outputs;
 mod principal_reasons;
 mod reclassification;
@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelRow, ModelScores};
 use verdict_config::{Code, EvaluationVersion, TimestampMs, Value};
-use verdict_rules::WindowRead;
+use verdict_rules::{Bounds, WindowRead};
 
 use crate::decision::{Decision, WriteJson};
 pub use crate::flow::WindowEvent;
@@ -192,6 +192,8 @@ pub(crate) struct Windows {
     pub is_record_partial: bool,
     /// Whether their store was away or may have evicted one, so that `on_failure.windows` applies.
     pub has_failed: bool,
+    /// What the node itself has counted while their store is away. All values are then unknown.
+    pub bounds: Option<Box<Bounds>>,
     /// Computed at their first use, when the windows are final.
     pub features: OnceLock<Vec<Option<Value>>>,
 }

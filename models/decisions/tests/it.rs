@@ -28,6 +28,7 @@ mod it {
     pub mod marks;
     pub mod models;
     pub mod named_windows;
+    pub mod outage;
     pub mod principal_reasons;
     pub mod properties;
     pub mod raw_rows;

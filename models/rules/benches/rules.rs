@@ -50,6 +50,7 @@ fn with_input<T>(facts: &Facts, then: impl FnOnce(&EvaluationInput<'_>) -> T) ->
         facts,
         derived: &[],
         windows: &[],
+        bounds: None,
         as_of: TimestampMs(1_767_225_600_000),
         disabled: &none,
         snoozed: &none,

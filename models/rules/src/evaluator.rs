@@ -4,6 +4,7 @@
 mod cache;
 mod math;
 mod names;
+mod ranges;
 mod term;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use verdict_config::{TimestampMs, Value};
 
 use crate::arithmetic;
+use crate::bounds::Bound;
 use crate::cost;
 use crate::expression::{AtomKind, Condition, Search, Type};
 use crate::keywords::{KeywordHits, KeywordScratch};
@@ -133,7 +135,8 @@ impl<'a, 's> Evaluator<'a, 's> {
         let resources = self.resources;
         let Some(atom) = resources.atoms.get(id as usize) else { return Ok(false) };
         let value = self.atom_kind(&atom.kind);
-        if atom.is_cached {
+        // A comparison of bounds evaluates nested conditions again.
+        if atom.is_cached || self.facts.bounds.is_some() {
             self.cache.cache_atom(id, value);
         }
         value
@@ -146,8 +149,19 @@ impl<'a, 's> Evaluator<'a, 's> {
                 Value::Bool(value) => Ok(*value),
                 _ => Err(UnknownCause::WrongType(*slot)),
             },
-            AtomKind::Has(slot) => Ok(self.facts.get(*slot).is_some()),
-            AtomKind::Compare(relation, left, right) => self.compare(*relation, left, right),
+            AtomKind::Has(slot) => match self.facts.bound(*slot) {
+                None => Ok(self.facts.get(*slot).is_some()),
+                Some(Bound::Unknown) => Err(UnknownCause::Missing(*slot)),
+                Some(Bound::AtLeast(_) | Bound::AtMost(_)) => Ok(true),
+            },
+            AtomKind::Compare(relation, left, right) => {
+                match self.compare(*relation, left, right) {
+                    Err(cause) if self.facts.bounds.is_some() => {
+                        self.compare_ranges(*relation, left, right).ok_or(cause)
+                    }
+                    result => result,
+                }
+            }
             AtomKind::Among(term, constants) => self.among(term, constants),
             AtomKind::Member(term, slot) => {
                 let text = self.text(term)?;

@@ -132,7 +132,7 @@ fn explain_rule<'a>(run: &mut PhaseRun<'a, '_>, rule: u32, body: &'a RuleBody) -
     let read = |slot: &Slot| FactRead {
         slot: *slot,
         name: set.resources.slots.get(*slot as usize).map_or("".into(), |info| info.name.clone()),
-        value: facts.get(*slot).cloned(),
+        value: facts.get(*slot).or_else(|| facts.bound(*slot)?.value()).cloned(),
     };
     let mut trace = RuleTrace {
         rule,

@@ -3,6 +3,8 @@
 
 use verdict_config::{Facts, FieldType, Schema, Value};
 
+use crate::bounds::{Bound, Bounds};
+
 /// Position of a fact: fields of the schema first, then derived facts, then the set's windows.
 pub type Slot = u32;
 
@@ -119,6 +121,8 @@ pub struct FactValues<'a> {
     pub derived: &'a [Option<Value>],
     /// Window values, in the order of the set's windows.
     pub windows: &'a [Option<Value>],
+    /// The bounds of unknown windows and features.
+    pub bounds: Option<&'a Bounds>,
     /// First slot of the derived facts.
     pub derived_from: Slot,
     /// First slot of the windows.
@@ -136,6 +140,16 @@ impl<'a> FactValues<'a> {
             self.derived.get((slot - self.derived_from) as usize)?.as_ref()
         } else {
             self.windows.get((slot - self.windows_from) as usize)?.as_ref()
+        }
+    }
+
+    /// Returns the bound in a slot.
+    #[must_use]
+    pub fn bound(&self, slot: Slot) -> Option<&'a Bound> {
+        let bounds = self.bounds?;
+        match slot.checked_sub(self.windows_from) {
+            Some(window) => bounds.windows.get(window as usize)?.as_ref(),
+            None => bounds.features.get(slot.checked_sub(self.derived_from)? as usize)?.as_ref(),
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Each feature is compiled after those that it reads, because their types are its inputs.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use verdict_config::definition::FeatureDefinition;
 use verdict_config::kinds::ExpressionNames;
 use verdict_config::{Code, Facts, Fault, Faults, FieldType, TimestampMs, Value};
 
+use crate::bounds::{Bound, Bounds};
 use crate::checker::{Checker, Typed};
 use crate::evaluator::{Evaluator, Operand};
 use crate::expression::{Arithmetic, Term, Type};
@@ -209,11 +211,50 @@ impl FeatureSet {
         let (mut values, mut scratch) = (Vec::with_capacity(self.features.len()), Scratch::new());
         for (position, feature) in self.features.iter().enumerate() {
             let Resources { derived_from, windows_from, .. } = feature.resources;
-            let facts =
-                FactValues { fields, derived: &values, windows, derived_from, windows_from };
+            let facts = FactValues {
+                fields,
+                derived: &values,
+                windows,
+                bounds: None,
+                derived_from,
+                windows_from,
+            };
             let value =
                 fixed(position).unwrap_or_else(|| feature.value(facts, as_of, &mut scratch));
             values.push(value);
+        }
+        values
+    }
+
+    /// Computes all features from the bounds of the windows, and sets the bounds of the unknown ones.
+    pub fn evaluate_bounded(
+        &self,
+        fields: &Facts,
+        bounds: &mut Bounds,
+        as_of: TimestampMs,
+    ) -> Vec<Option<Value>> {
+        let mut values = Vec::with_capacity(self.features.len());
+        let mut scratch = Scratch::new();
+        bounds.features.clear();
+
+        for feature in &self.features {
+            let Resources { derived_from, windows_from, .. } = feature.resources;
+            let facts = FactValues {
+                fields,
+                derived: &values,
+                windows: &[],
+                bounds: Some(&*bounds),
+                derived_from,
+                windows_from,
+            };
+            let value = feature.value(facts, as_of, &mut scratch);
+
+            let has_bound = |window: &usize| matches!(bounds.windows.get(*window), Some(Some(_)));
+            let is_affected = value.is_none() && feature.reads.windows.iter().any(has_bound);
+            let bound = is_affected.then(|| feature.bound(facts, as_of, &mut scratch));
+
+            values.push(value);
+            bounds.features.push(bound);
         }
         values
     }
@@ -236,16 +277,32 @@ impl Feature {
         let mut evaluator = Evaluator::new(&self.resources, facts, as_of, &mut scratch.cache);
         Some(match &self.body {
             Typed::Condition(condition) => Value::Bool(evaluator.truth(condition).ok()?),
-            Typed::Term(term, of) => match (evaluator.term(term).ok()?, of) {
-                (Operand::Int(ms), Type::Time) => Value::Time(TimestampMs(ms)),
-                (Operand::Int(ms), Type::Duration) => Value::Float(ms as f64 / 1_000.0),
-                (Operand::Int(number), _) => Value::Int(number),
-                (Operand::Decimal(number), _) => Value::Decimal(number),
-                (Operand::Float(number), _) => Value::Float(number),
-                (Operand::Text(text), _) => Value::Text(text.into()),
-            },
+            Typed::Term(term, of) => operand_value(evaluator.term(term).ok()?, *of),
             Typed::Set(_) => return None,
         })
+    }
+
+    fn bound(&self, facts: FactValues<'_>, as_of: TimestampMs, scratch: &mut Scratch) -> Bound {
+        let Typed::Term(term, of) = &self.body else { return Bound::Unknown };
+        let mut evaluator = Evaluator::new(&self.resources, facts, as_of, &mut scratch.cache);
+        let Some(range) = evaluator.range(term) else { return Bound::Unknown };
+
+        match range.side {
+            Ordering::Greater => Bound::AtLeast(operand_value(range.end, *of)),
+            Ordering::Less => Bound::AtMost(operand_value(range.end, *of)),
+            Ordering::Equal => Bound::Unknown,
+        }
+    }
+}
+
+fn operand_value(operand: Operand<'_>, of: Type) -> Value {
+    match (operand, of) {
+        (Operand::Int(ms), Type::Time) => Value::Time(TimestampMs(ms)),
+        (Operand::Int(ms), Type::Duration) => Value::Float(ms as f64 / 1_000.0),
+        (Operand::Int(number), _) => Value::Int(number),
+        (Operand::Decimal(number), _) => Value::Decimal(number),
+        (Operand::Float(number), _) => Value::Float(number),
+        (Operand::Text(text), _) => Value::Text(text.into()),
     }
 }
 

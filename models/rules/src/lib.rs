@@ -42,7 +42,7 @@
 //! let facts = schema.read(&input).map_err(|faults| faults[0].to_string())?;
 //! let none = RuleMask::none();
 //! let input = EvaluationInput {
-//!     facts: &facts, derived: &[], windows: &[], as_of: TimestampMs(0),
+//!     facts: &facts, derived: &[], windows: &[], bounds: None, as_of: TimestampMs(0),
 //!     disabled: &none, snoozed: &none, cost_units_limit: u64::MAX,
 //! };
 //! let evaluation = set.evaluate(Phase::Early, &input, &mut Scratch::new());
@@ -60,6 +60,7 @@ pub mod window;
 mod analysis;
 mod arithmetic;
 mod arms;
+mod bounds;
 mod calendar;
 mod checker;
 mod compiler;
@@ -91,6 +92,7 @@ pub mod syntax;
 mod unknown_names;
 mod window_counter;
 
+pub use bounds::{Bound, Bounds};
 pub use compiler::compile;
 pub use environment::Environment;
 pub use evaluation::{Evaluation, Hit, UnknownRule};

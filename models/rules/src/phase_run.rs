@@ -95,6 +95,12 @@ impl<'a> PhaseRun<'a, '_> {
             arms.for_each(|arm| bits::clear(&mut found.alive, arm));
         }
 
+        // The index has no bounds, so rules that may read one run from their text.
+        let bounded = self.bounded_rules(phase);
+        for (_, body) in &bounded {
+            body.arms.clone().for_each(|arm| bits::clear(&mut found.alive, arm));
+        }
+
         let limit = self.input.cost_units_limit;
         if !index.filter(&mut self.evaluator, found, limit) {
             self.evaluation.exceeded = true;
@@ -119,7 +125,41 @@ impl<'a> PhaseRun<'a, '_> {
         if let Some(done) = pending {
             self.finish_rule(done, index);
         }
+        if !bounded.is_empty() {
+            self.run_bounded(&bounded, index);
+        }
         self.finish()
+    }
+
+    /// Returns the enabled rules of a phase that read a fact with a bound.
+    #[inline]
+    fn bounded_rules(&self, phase: Phase) -> Vec<(u32, &'a RuleBody)> {
+        let facts = self.evaluator.facts;
+        if facts.bounds.is_none() {
+            return Vec::new();
+        }
+
+        let set = self.set;
+        let mut bounded = Vec::new();
+        for (rule, (info, body)) in (0u32..).zip(set.rules.iter().zip(&set.bodies)) {
+            let runs = info.phase == phase && !self.input.disabled.contains(rule);
+            if runs && info.reads.iter().any(|slot| facts.bound(*slot).is_some()) {
+                bounded.push((rule, body));
+            }
+        }
+        bounded
+    }
+
+    #[cold]
+    fn run_bounded(&mut self, rules: &[(u32, &'a RuleBody)], index: &PhaseIndex) {
+        for &(rule, body) in rules {
+            let truth =
+                if self.is_exceeded() { Err(UnknownCause::CostLimit) } else { self.clauses(body) };
+            self.finish_rule(PendingRule { rule, truth, by_dimensions: None }, index);
+        }
+
+        self.evaluation.hits.sort_by_key(|hit| hit.rule);
+        self.evaluation.unknown.sort_by_key(|unknown| unknown.rule);
     }
 
     /// Evaluates the only arm of a rule without a table and without an effect when unknown. Most

@@ -55,6 +55,8 @@ pub struct EvaluationInput<'a> {
     pub derived: &'a [Option<Value>],
     /// Window values, in the order of [`windows`](crate::CompiledRuleSet::windows).
     pub windows: &'a [Option<Value>],
+    /// The bounds of unknown windows and features, while the store of the windows is unavailable.
+    pub bounds: Option<&'a crate::Bounds>,
     /// Time of the decision, for the expiry of list entries and for `as_of` in expressions.
     pub as_of: TimestampMs,
     /// Rules that are not evaluated.

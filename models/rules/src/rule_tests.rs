@@ -355,6 +355,7 @@ fn evaluation_input<'a>(
         facts: &input.facts,
         derived: &input.derived,
         windows: &input.windows,
+        bounds: None,
         as_of: test.as_of.unwrap_or(AS_OF_DEFAULT),
         disabled: none,
         snoozed: none,

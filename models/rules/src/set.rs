@@ -129,6 +129,7 @@ impl CompiledRuleSet {
             fields: input.facts,
             derived: input.derived,
             windows: input.windows,
+            bounds: input.bounds,
             derived_from: self.resources.derived_from,
             windows_from: self.resources.windows_from,
         }

@@ -100,8 +100,10 @@ impl Explainer<'_> {
             .filter(|used| used.stage == stage && used.role != ModelRole::Shadow)
             .map(|used| match self.session.output(used) {
                 Ok((model, _)) if self.session.is_withheld(used) => {
+                    let lacks_windows = self.session.lacks_windows(used);
+                    let cause = if lacks_windows { "unavailable" } else { "young" };
                     format!(
-                        "{} {} is ignored, because its windows are young",
+                        "{} {} is ignored, because its windows are {cause}",
                         used.role.as_str(),
                         model.label
                     )

@@ -18,7 +18,9 @@ impl CompiledFlow {
     /// field, for an unknown value, and for a sensitive one without the record's sensitive part.
     #[must_use]
     pub fn recorded_value(&self, column: &FlowColumn, record: &DecisionRecord) -> Option<Value> {
-        record.computed(self.recorded_position(column)?)
+        let is_bound =
+            !record.open.windows_read && matches!(column.source, ColumnSource::Window(_));
+        record.computed(self.recorded_position(column)?).filter(|_| !is_bound)
     }
 
     const fn recorded_position(&self, column: &FlowColumn) -> Option<usize> {

@@ -385,9 +385,10 @@ impl Session {
         let of_windows = flow.windows.iter().map(|read| is_sensitive_window(read, &flow.schema));
         let of_features = flow.computed_columns().iter().skip(flow.counters.len());
         let are_sensitive = of_windows.chain(of_features.map(|column| column.is_sensitive));
-        let values = self.windows.values.iter().chain(self.windows.features(inputs));
+        let shown = (0..self.windows.values.len()).map(|position| self.windows.shown(position));
+        let values = shown.chain(self.windows.features(inputs).iter().map(Option::as_ref));
         let mut windows: Vec<Option<StoredValue>> =
-            values.map(|value| value.as_ref().map(Into::into)).collect();
+            values.map(|value| value.map(Into::into)).collect();
         let mut hidden_windows = Vec::new();
         for ((position, value), is_sensitive) in (0u32..).zip(&mut windows).zip(are_sensitive) {
             if is_sensitive {

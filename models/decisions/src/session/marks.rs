@@ -42,10 +42,12 @@ impl Session {
         self.inputs.flow.evaluation >= EvaluationVersion::V6
     }
 
-    /// Returns whether the decision ignores the output of a use, because its windows are young.
+    /// Returns whether the decision ignores the output of a use, because its windows are young or
+    /// unavailable.
     pub(crate) fn is_withheld(&self, used: &ModelUse) -> bool {
         let policy = self.inputs.flow.definition.on_failure.young_windows;
-        self.young_model(used).is_some() && policy != Some(YoungWindowsPolicy::Continue)
+        let is_young = self.young_model(used).is_some();
+        self.lacks_windows(used) || (is_young && policy != Some(YoungWindowsPolicy::Continue))
     }
 
     fn young_model(&self, used: &ModelUse) -> Option<&Arc<FlowModel>> {

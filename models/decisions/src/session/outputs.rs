@@ -71,7 +71,7 @@ impl Session {
     }
 
     /// Returns the uses that determine the output of a stage: the fallback if there is one, else
-    /// the selection. Models with young windows are left out.
+    /// the selection. Models with young or unavailable windows are left out.
     pub(super) fn effective_uses(&self, stage: Stage) -> SmallVec<[&ModelUse; 4]> {
         let of_stage =
             self.uses.iter().filter(|used| used.stage == stage && !self.is_withheld(used));

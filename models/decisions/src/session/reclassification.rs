@@ -49,6 +49,8 @@ impl CompiledFlow {
         stages.models = false;
         stages.shadow = false;
 
+        // Without a read of its windows, a record has only their bounds.
+        let decided_by = decided_by.filter(|_| record.open.windows_read);
         let recorded =
             |read: &Arc<WindowRead>| record.computed(decided_by?.position_of(self, read)?);
         let values = self.windows.iter().map(recorded).collect();

@@ -185,6 +185,6 @@ impl Session {
             return derived.get(derived_slot)?.as_ref();
         }
         let window = set.windows.get(derived_slot - derived_len)?;
-        self.windows.values.get(*window)?.as_ref()
+        self.windows.shown(*window)
     }
 }

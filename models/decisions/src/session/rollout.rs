@@ -18,6 +18,10 @@ impl Session {
 
     /// Takes the values of the windows that another session of the same request has read too.
     pub fn share_windows(&mut self, other: &Self) {
+        if self.windows.bounds.is_some() || other.windows.bounds.is_some() {
+            return;
+        }
+
         for query in &self.queries {
             let mut others = other.queries.iter();
             let same = others.find(|it| it.read.has_same_value(&query.read) && it.key == query.key);

@@ -5,14 +5,18 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use verdict_config::definition::{Outcome, RulesFailurePolicy};
 use verdict_config::{FieldType, Value};
-use verdict_rules::{Evaluation, EvaluationInput, Phase, RuleMask, Scratch, WindowRead};
+use verdict_rules::{Bounds, Evaluation, EvaluationInput, Phase, RuleMask, Scratch, WindowRead};
 
 use super::hits::{EffectiveHit, has_allow};
 use super::{Candidate, DecisionInputs, RulesError, RulesFailure, Session, Windows};
 use crate::flow::FlowSet;
 
-/// Window values of one set. There are few, so they are kept on the stack.
-pub(crate) type SetWindows = SmallVec<[Option<Value>; 8]>;
+/// The windows of one set.
+pub(crate) struct SetWindows {
+    /// There are few, so they are kept on the stack.
+    values: SmallVec<[Option<Value>; 8]>,
+    bounds: Option<Bounds>,
+}
 
 /// The rules stage of one request. The job owns its data, so that a panic of its worker affects
 /// nothing else.
@@ -86,7 +90,7 @@ pub(crate) fn runs(inputs: &DecisionInputs, set: &FlowSet) -> bool {
 /// Selects the windows of a set from those of the flow.
 pub(crate) fn windows_of(set: &FlowSet, windows: &Windows) -> SetWindows {
     let value = |position: &usize| windows.values.get(*position).cloned().flatten();
-    set.windows.iter().map(value).collect()
+    SetWindows { values: set.windows.iter().map(value).collect(), bounds: windows.bounds_of(set) }
 }
 
 /// Returns the input for the evaluation of a set. A position beyond the flow's sets has no masks.
@@ -94,14 +98,15 @@ pub(crate) fn input<'a>(
     inputs: &'a DecisionInputs,
     position: usize,
     derived: &'a [Option<Value>],
-    windows: &'a [Option<Value>],
+    windows: &'a SetWindows,
     cost_units_limit: u64,
 ) -> EvaluationInput<'a> {
     static NO_RULE: RuleMask = RuleMask::none();
     EvaluationInput {
         facts: &inputs.facts,
         derived,
-        windows,
+        windows: &windows.values,
+        bounds: windows.bounds.as_ref(),
         as_of: inputs.as_of,
         disabled: inputs.disabled.get(position).unwrap_or(&NO_RULE),
         snoozed: inputs.snoozed.get(position).unwrap_or(&NO_RULE),

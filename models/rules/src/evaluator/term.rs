@@ -8,7 +8,7 @@ use verdict_config::{EvaluationVersion, Value, email_domain};
 use super::{Evaluator, Kleene, convert};
 use crate::arithmetic;
 use crate::cost;
-use crate::expression::{Constant, Constants, Relation, Term, Type};
+use crate::expression::{Arithmetic, Constant, Constants, Relation, Term, Type};
 use crate::folding;
 use crate::{Slot, UnknownCause};
 
@@ -117,7 +117,7 @@ impl<'a> Evaluator<'a, '_> {
     pub(crate) fn term(&mut self, term: &'a Term) -> Valued<'a> {
         self.charge(cost::STEP);
         match term {
-            Term::Fact(slot, of) => self.fact(*slot, *of),
+            Term::Fact(slot, of) => fact_operand(*slot, *of, self.value(*slot)?),
             Term::Constant(constant) => Ok(match constant {
                 Constant::Int(number) => Operand::Int(*number),
                 Constant::Decimal(number) => Operand::Decimal(*number),
@@ -130,27 +130,9 @@ impl<'a> Evaluator<'a, '_> {
                 let a = self.term(a)?;
                 let b = self.term(b)?;
                 self.charge(cost::DECIMAL);
-                match (a, b) {
-                    (Operand::Int(a), Operand::Int(b)) => {
-                        arithmetic::ints(*operation, a, b).map(Operand::Int)
-                    }
-                    (Operand::Decimal(a), Operand::Decimal(b)) => {
-                        arithmetic::decimals(*operation, a, b).map(Operand::Decimal)
-                    }
-                    (Operand::Float(a), Operand::Float(b)) => {
-                        arithmetic::floats(*operation, a, b).map(Operand::Float)
-                    }
-                    _ => Err(UnknownCause::NotANumber),
-                }
+                calculate(*operation, a, b)
             }
-            Term::Negate(inner) => match self.term(inner)? {
-                Operand::Int(number) => {
-                    number.checked_neg().map(Operand::Int).ok_or(UnknownCause::Overflow)
-                }
-                Operand::Decimal(number) => Ok(Operand::Decimal(-number)),
-                Operand::Float(number) => Ok(Operand::Float(-number)),
-                Operand::Text(_) => Err(UnknownCause::NotANumber),
-            },
+            Term::Negate(inner) => negate(self.term(inner)?),
             Term::Math(math, operands) => self.math(*math, operands),
             Term::Convert(to, inner) => {
                 self.charge(cost::DECIMAL);
@@ -230,22 +212,48 @@ impl<'a> Evaluator<'a, '_> {
             }
         }
     }
+}
 
-    fn fact(&self, slot: Slot, of: Type) -> Valued<'a> {
-        let value = self.value(slot)?;
-        match (of, value) {
-            (Type::Int, Value::Int(number)) => Ok(Operand::Int(*number)),
-            (Type::Text, Value::Text(text)) => Ok(Operand::Text(Cow::Borrowed(text))),
-            (Type::Decimal, Value::Decimal(number)) => Ok(Operand::Decimal(*number)),
-            (Type::Float, Value::Float(number)) => arithmetic::finite(*number).map(Operand::Float),
-            (Type::Time, Value::Time(at)) => Ok(Operand::Int(at.0)),
-            _ => match convert(of, value) {
-                Some(Some(Value::Int(number))) => Ok(Operand::Int(number)),
-                Some(Some(Value::Decimal(number))) => Ok(Operand::Decimal(number)),
-                Some(Some(Value::Float(number))) => Ok(Operand::Float(number)),
-                _ => Err(UnknownCause::WrongType(slot)),
-            },
+/// Returns the value of a fact in its declared type.
+#[inline]
+pub(super) fn fact_operand(slot: Slot, of: Type, value: &Value) -> Valued<'_> {
+    match (of, value) {
+        (Type::Int, Value::Int(number)) => Ok(Operand::Int(*number)),
+        (Type::Text, Value::Text(text)) => Ok(Operand::Text(Cow::Borrowed(text))),
+        (Type::Decimal, Value::Decimal(number)) => Ok(Operand::Decimal(*number)),
+        (Type::Float, Value::Float(number)) => arithmetic::finite(*number).map(Operand::Float),
+        (Type::Time, Value::Time(at)) => Ok(Operand::Int(at.0)),
+        _ => match convert(of, value) {
+            Some(Some(Value::Int(number))) => Ok(Operand::Int(number)),
+            Some(Some(Value::Decimal(number))) => Ok(Operand::Decimal(number)),
+            Some(Some(Value::Float(number))) => Ok(Operand::Float(number)),
+            _ => Err(UnknownCause::WrongType(slot)),
+        },
+    }
+}
+
+#[inline]
+pub(super) fn calculate<'a>(operation: Arithmetic, a: Operand<'a>, b: Operand<'a>) -> Valued<'a> {
+    match (a, b) {
+        (Operand::Int(a), Operand::Int(b)) => arithmetic::ints(operation, a, b).map(Operand::Int),
+        (Operand::Decimal(a), Operand::Decimal(b)) => {
+            arithmetic::decimals(operation, a, b).map(Operand::Decimal)
         }
+        (Operand::Float(a), Operand::Float(b)) => {
+            arithmetic::floats(operation, a, b).map(Operand::Float)
+        }
+        _ => Err(UnknownCause::NotANumber),
+    }
+}
+
+pub(super) fn negate(operand: Operand<'_>) -> Valued<'_> {
+    match operand {
+        Operand::Int(number) => {
+            number.checked_neg().map(Operand::Int).ok_or(UnknownCause::Overflow)
+        }
+        Operand::Decimal(number) => Ok(Operand::Decimal(-number)),
+        Operand::Float(number) => Ok(Operand::Float(-number)),
+        Operand::Text(_) => Err(UnknownCause::NotANumber),
     }
 }
 
@@ -260,7 +268,7 @@ fn is_int(term: &Term) -> bool {
 }
 
 /// Converts a number to another type.
-fn number_as<'a>(to: Type, operand: &Operand<'a>) -> Valued<'a> {
+pub(super) fn number_as<'a>(to: Type, operand: &Operand<'a>) -> Valued<'a> {
     match (to, operand) {
         (Type::Int, Operand::Float(number)) => arithmetic::float_to_int(*number).map(Operand::Int),
         (Type::Int, Operand::Decimal(number)) => {

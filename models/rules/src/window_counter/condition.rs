@@ -80,6 +80,7 @@ impl WindowCondition {
             facts,
             derived: &derived,
             windows: &[],
+            bounds: None,
             as_of: decision.as_of,
             disabled: &RuleMask::none(),
             snoozed: &RuleMask::none(),

@@ -145,6 +145,7 @@ pub fn with_input<T>(
         facts,
         derived: &given.derived,
         windows: &given.windows,
+        bounds: None,
         as_of: AS_OF,
         disabled: &given.disabled,
         snoozed: &given.snoozed,
