@@ -209,7 +209,11 @@ impl JournalCore {
                 self.valkey.push(offset, for_valkey);
                 let request = head.live_request().map(|request| (request, head.id));
                 let recorded = Recorded { flow: record.flow, events: &events, request, shared };
-                self.windows.record(&self.keys, recorded, self.now());
+                let count = || self.windows.record(&self.keys, recorded, self.now());
+                match options.reservation {
+                    Some(reservation) => reservation.end_with(&count),
+                    None => count(),
+                }
             },
         )?;
         self.counts.records.fetch_add(1, Ordering::Relaxed);

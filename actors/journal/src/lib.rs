@@ -148,8 +148,8 @@ pub use position::{CheckedEnd, Cursor, EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
 pub use record::{
-    AppendOptions, Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget,
-    RequestGuard, Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
+    AppendOptions, Appended, EventReservation, NewOutcome, NewRecord, NewWindowEvent, OutcomeState,
+    OutcomeTarget, RequestGuard, Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
 pub use repair::RepairSource;
 pub use repair_list::JournalPart;

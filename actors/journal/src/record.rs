@@ -44,6 +44,14 @@ pub struct AppendOptions<'a> {
     pub unit_events: &'a [Event],
     /// The [`window_ids`](super::window_ids) of its flow. The journal computes those of other windows.
     pub window_ids: &'a [(std::sync::Arc<WindowRead>, u64)],
+    /// The reservation that stands for its window events until they are counted.
+    pub reservation: Option<&'a dyn EventReservation>,
+}
+
+/// Window events that parallel decisions already count, before their record exists.
+pub trait EventReservation: std::fmt::Debug {
+    /// Calls `count` once and ends the reservation, in one step for all readers.
+    fn end_with(&self, count: &dyn Fn());
 }
 
 /// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals

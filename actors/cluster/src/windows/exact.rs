@@ -26,6 +26,8 @@ const MOVE_INTERVAL: Duration = Duration::from_millis(30);
 const MOVE_ROUNDS_MAX: u32 = 50;
 /// The longest wait of a starting or draining node for each step with its region.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest wait of a starting node for the first responses. A member that is away gives none.
+const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
 /// The time after which a member takes its homes back if its removal has failed.
 const VACANCY: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -141,7 +143,7 @@ impl HomeTransport for ClusterHomes {
 }
 
 /// Sends claims to the members of this node's region, and chooses the homes among those that respond.
-/// While no flow has an exact window, it only keeps its choice current, and lets its claims expire.
+/// While no decision needs a home, it only keeps its choice current, and lets its claims expire.
 pub(crate) struct ChooseHomes {
     /// Rounds since the homes were last steady.
     unsteady_rounds: u32,
@@ -164,6 +166,11 @@ impl Duty for ChooseHomes {
         let members = placement.region_of(own).map(|region| placement.in_region(region));
         let members = members.unwrap_or_default();
         exact.set_members(&members);
+        let peers = agent.runtime.windows().window_peers();
+        for peer in peers.roster().iter().filter(|peer| peer.quiet.proof(peers.now()).is_some()) {
+            exact.assume_stopped(peer.node_id);
+        }
+
         let others = members.iter().copied().filter(|member| *member != own);
         join_all(others.map(|member| async move {
             let claim = exact.claim(member);
@@ -188,7 +195,7 @@ impl Duty for ChooseHomes {
         let is_moving = (1..=MOVE_ROUNDS_MAX).contains(&self.unsteady_rounds);
         if is_moving {
             // A home confirms a claim only with a later batch of this node.
-            agent.runtime.windows().window_peers().note_activity();
+            peers.note_activity();
         }
 
         let interval = if is_moving { MOVE_INTERVAL } else { Self::PERIOD };
@@ -196,7 +203,7 @@ impl Duty for ChooseHomes {
     }
 
     async fn woken(&mut self, agent: &Agent) {
-        agent.runtime.windows().exact_windows().wait_for_activation().await;
+        agent.runtime.windows().exact_windows().wait_for_round().await;
     }
 }
 
@@ -223,11 +230,19 @@ impl Cluster {
     }
 }
 
-/// Waits briefly until a starting node has its homes, if a flow has an exact window.
+/// Makes a starting node a home, and waits briefly for its slots if a flow has an exact window.
 pub async fn take_homes(runtime: &Handle) {
-    if runtime.windows().has_exact_window() {
-        wait_until(|| runtime.windows().exact_windows().is_steady()).await;
+    let exact = runtime.windows().exact_windows();
+    if !runtime.windows().has_exact_window() {
+        return exact.set_presence(Presence::Serving);
     }
+
+    // A node that serves before it knows the homes in use would make them inexact.
+    _ = timeout(GREETING_TIMEOUT, wait_until(|| exact.reaches_all())).await;
+    wait_until(|| exact.is_steady()).await;
+
+    exact.set_presence(Presence::Serving);
+    wait_until(|| exact.is_steady() && (exact.is_exact() || !exact.reaches_all())).await;
 }
 
 /// Moves the homes of a draining node to the other members of its region, while it still decides.

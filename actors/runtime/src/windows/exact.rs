@@ -8,6 +8,8 @@ mod home;
 mod messages;
 mod tickets;
 
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -22,15 +24,13 @@ use verdict_windows::exact::{
 };
 use verdict_windows::{EventValue, Ticket};
 
-pub use messages::{Addition, ExactRead, ExactValues, Reservation};
+pub use messages::{Addition, ExactRead, ExactValue, ExactValues, Reservation};
 pub(crate) use tickets::Tickets;
 
 /// The most provisional events of a home. Each lasts for one decision and one batch.
 const PROVISIONAL_EVENTS_MAX: usize = 1 << 18;
 /// The most requests to homes at a time, with those that no decision waits for any more.
 const REQUESTS_MAX: usize = 4_096;
-/// The rounds of claims that a node needs with itself: greeting, proposal and confirmation.
-const OWN_ROUNDS: usize = 3;
 
 /// The connection to the homes on other members.
 pub trait HomeTransport: Send + Sync {
@@ -67,7 +67,11 @@ pub struct ExactWindows {
     run: u64,
     started: Instant,
     /// Deadline of a round trip.
-    pub(crate) timeout: Duration,
+    timeout: Duration,
+    /// Whether the region has another member. A node alone needs no homes.
+    has_peers: AtomicBool,
+    /// The homes that have not responded since a timeout.
+    silent: Arc<Mutex<BTreeSet<u64>>>,
     lease: Duration,
     pub(crate) router: Mutex<Router>,
     home: Mutex<HomeState>,
@@ -87,7 +91,7 @@ impl std::fmt::Debug for ExactWindows {
 }
 
 impl ExactWindows {
-    /// Creates the state of this process. A node without other members is its own home at once.
+    /// Creates the state of this process. The node is no home until [`Self::set_presence`].
     pub(crate) fn new(
         node: u64,
         is_alone: bool,
@@ -100,13 +104,18 @@ impl ExactWindows {
             events: ProvisionalEvents::new(PROVISIONAL_EVENTS_MAX),
             newest: TimestampMs(0),
         };
-        let exact = Self {
+        let mut router = Router::new(node, run, lease_ms);
+        router.set_presence(Presence::Stopped);
+
+        Self {
             node,
             run,
             started: Instant::now(),
             timeout: Duration::from_millis(settings.exact_timeout_ms),
             lease: Duration::from_millis(lease_ms),
-            router: Mutex::new(Router::new(node, run, lease_ms)),
+            has_peers: AtomicBool::new(!is_alone),
+            silent: Arc::default(),
+            router: Mutex::new(router),
             home: Mutex::new(home),
             vacant_until: Mutex::new(None),
             transport: OnceLock::new(),
@@ -114,12 +123,12 @@ impl ExactWindows {
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             spawner,
             runtime: tokio::runtime::Handle::current(),
-        };
-        if is_alone {
-            exact.set_members(&[node]);
-            (0..OWN_ROUNDS).for_each(|_| exact.end_round());
         }
-        exact
+    }
+
+    /// Returns whether this node's region has another member.
+    pub fn has_peers(&self) -> bool {
+        self.has_peers.load(Ordering::Acquire)
     }
 
     /// Sets the connection to other members. Only the first call has an effect.
@@ -136,10 +145,18 @@ impl ExactWindows {
     /// Sets the members of this node's region, this node among them.
     pub fn set_members(&self, members: &[u64]) {
         self.router.lock().set_members(members);
+        self.has_peers.store(members.len() > 1, Ordering::Release);
+        self.silent.lock().retain(|home| members.contains(home));
+
         let home = &mut *self.home.lock();
         home.claims.set_members(members);
         home.events.remove_everywhere(|origin, _| !members.contains(&origin));
         metrics::gauge!("verdict_windows_provisional_events").set(home.events.count() as f64);
+    }
+
+    /// Notes a member that has stopped in order, perhaps before this node has started.
+    pub fn assume_stopped(&self, member: u64) {
+        self.home.lock().claims.assume_stopped(member);
     }
 
     /// Sets this node's stage. The next claims announce it.
@@ -147,6 +164,7 @@ impl ExactWindows {
         let mut vacant_until = self.vacant_until.lock();
         *vacant_until = None;
         self.router.lock().set_presence(presence);
+        self.request_round();
     }
 
     /// Gives up this node's slots for a limited time, unless it drains anyway.
@@ -165,6 +183,7 @@ impl ExactWindows {
 
     /// Takes a member's response to a claim.
     pub fn receive_response(&self, member: u64, claim: &Claim, response: ClaimResponse) {
+        self.silent.lock().remove(&member);
         self.router.lock().receive(member, claim, response, self.now_ms());
     }
 
@@ -183,6 +202,16 @@ impl ExactWindows {
     /// Returns whether no move of homes and no confirmation by a live member is in progress.
     pub fn is_steady(&self) -> bool {
         self.router.lock().is_steady(self.now_ms())
+    }
+
+    /// Returns whether every slot has an exact home.
+    pub fn is_exact(&self) -> bool {
+        self.router.lock().is_exact(self.now_ms())
+    }
+
+    /// Returns whether every member of the region responds to claims.
+    pub fn reaches_all(&self) -> bool {
+        self.router.lock().reaches_all(self.now_ms())
     }
 
     /// Returns whether a new choice of homes waits for another round of claims.
@@ -215,25 +244,42 @@ impl ExactWindows {
 
     /// Returns the home that this node uses for a slot.
     pub fn home_of(&self, slot: Slot) -> Option<u64> {
-        self.router.lock().home(slot)
+        self.router.lock().homes(slot).next()
     }
 
-    /// Sends a reservation to another member, and waits until a deadline. The request continues after
-    /// the deadline, so that the home counts the event for other decisions as early as it can.
+    /// Sends a reservation to another member, and waits until the timeout or `deadline`. It does not
+    /// wait for a home that has been silent since a timeout. The request continues in both cases, so
+    /// that the home counts the event for other decisions as early as it can.
     pub(crate) async fn send(
         &self,
         home: u64,
         reservation: Reservation,
         deadline: Instant,
     ) -> Option<ExactValues> {
+        let timeout_at = Instant::now() + self.timeout;
+        let is_silent = self.silent.lock().contains(&home);
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok()?;
         let request = self.transport.get()?.reserve(home, reservation);
+
         let stop = self.spawner.stop().clone();
+        let silent = Arc::clone(&self.silent);
         let task = self.spawner.spawn("exact_window", async move {
             let _permit = permit;
-            stop.run_until_cancelled(request).await.flatten()
+            let values = stop.run_until_cancelled(request).await.flatten()?;
+            silent.lock().remove(&home);
+            Some(values)
         });
-        tokio::time::timeout_at(deadline.into(), task).await.ok()?.ok()?
+        if is_silent {
+            return None;
+        }
+
+        let response = tokio::time::timeout_at(timeout_at.min(deadline).into(), task).await;
+        // The short deadline of one request says nothing about the home.
+        if response.is_err() && timeout_at <= deadline {
+            tracing::debug!(home, "a home timed out: decisions skip it until it responds");
+            self.silent.lock().insert(home);
+        }
+        response.ok()?.ok()?
     }
 
     /// Ends the reservations of a failed decision. If the message is lost, the next claim ends them.

@@ -51,7 +51,7 @@ impl Default for WindowsSettings {
     fn default() -> Self {
         Self {
             partial_after_ms: 2_000,
-            exact_timeout_ms: 10,
+            exact_timeout_ms: 100,
             fill_wait_ms: 5_000,
             batch_interval_ms: 25,
             remote_batch_interval_ms: 250,

@@ -14,11 +14,11 @@ pub enum Presence {
     Serving,
     /// It still decides, and gives up its slots.
     Draining,
-    /// It decides no more. Its claim needs no renewal.
+    /// It decides no more, or not yet. Its claim needs no renewal.
     Stopped,
 }
 
-/// An origin's statement to a home about the slots for which it reserves there and nowhere else.
+/// An origin's statement to a home about the slots for which all its decisions reserve there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// The origin's oldest ticket that has not ended, or its next one.
@@ -47,6 +47,8 @@ pub struct ClaimResponse {
     pub presence: Presence,
     /// Whether the home has accepted the claim, and has the origin's buckets from before it.
     pub is_confirmed: bool,
+    /// The slots for which the home's values are exact.
+    pub exact: Slots,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -83,12 +85,39 @@ impl Claims {
         Self { node, run, lease_ms, members: BTreeMap::new() }
     }
 
-    /// Sets the members of the region, this node among them.
+    /// Sets the members of the region, this node among them. A member that joins after this node
+    /// decides only once it has sent its claims.
     pub fn set_members(&mut self, members: &[u64]) {
+        let was_member = self.is_member(self.node);
         self.members.retain(|member, _| members.contains(member));
+
         for member in members {
+            let has_joined = was_member && !self.is_member(*member);
             self.members.entry(*member).or_default();
+            if has_joined {
+                self.assume_stopped(*member);
+            }
         }
+    }
+
+    /// Notes that a member without a claim decides nothing, and that this home has all its events.
+    pub fn assume_stopped(&mut self, member: u64) {
+        let Some(known) = self.members.get_mut(&member) else { return };
+        let claim = Claim {
+            oldest: Ticket { run: 0, number: 0 },
+            serial: 0,
+            generation: 0,
+            slots: Slots::ALL,
+            presence: Presence::Stopped,
+            echo: None,
+        };
+        known.get_or_insert(MemberClaims {
+            latest: Received { claim, at_ms: 0 },
+            lease_from_ms: 0,
+            waiting: None,
+            confirmed: Slots::ALL,
+            is_final: true,
+        });
     }
 
     /// Returns whether a node is a member of the region.
@@ -123,8 +152,9 @@ impl Claims {
             // After a gap the member may have used other homes in the meantime.
             if is_same_run && is_live && claim.generation <= last.generation.saturating_add(1) {
                 (confirmed, waiting, is_final) = (known.confirmed, known.waiting, known.is_final);
-            } else if known.is_final && claim.generation <= 1 {
-                confirmed = known.confirmed;
+            } else if known.is_final && claim.presence == Presence::Stopped {
+                // The member starts again, and has decided nothing since its stop.
+                (confirmed, is_final) = (known.confirmed, true);
             }
         }
         let mut waiting = waiting.unwrap_or(latest);
@@ -160,6 +190,12 @@ impl Claims {
     #[must_use]
     pub fn run_of(&self, member: u64) -> Option<u64> {
         self.known(member).map(|known| known.latest.claim.oldest.run)
+    }
+
+    /// Returns the stage in a member's latest claim.
+    #[must_use]
+    pub fn presence_of(&self, member: u64) -> Option<Presence> {
+        self.known(member).map(|known| known.latest.claim.presence)
     }
 
     /// Returns whether all that a member's latest claim states is confirmed.

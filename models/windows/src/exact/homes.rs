@@ -67,6 +67,12 @@ impl Slots {
         Self(std::array::from_fn(|word| self.0[word] & other.0[word]))
     }
 
+    /// Returns the slots that the other set lacks.
+    #[must_use]
+    pub fn difference(self, other: Self) -> Self {
+        Self(std::array::from_fn(|word| self.0[word] & !other.0[word]))
+    }
+
     /// Returns the slots that are in either set.
     #[must_use]
     pub fn union(self, other: Self) -> Self {

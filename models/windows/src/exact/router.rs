@@ -2,6 +2,9 @@
 //!
 //! A new choice takes effect only when each home of the old one has heard of it, or has been silent
 //! for a lease. Claims cover the old choice until its last ticket has ended.
+//!
+//! A choice keeps the old home of a slot for as long as only that home is exact. This is the joint
+//! configuration of Raft, for each slot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,10 +12,10 @@ use super::{Claim, ClaimResponse, Presence, Slot, Slots, home_of};
 use crate::{Settled, Ticket};
 
 /// The nodes that are homes.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 struct Choice {
     /// The run and the slots of each node. A node that restarts has lost its provisional events, so
-    /// it is another home.
+    /// it is another home. A slot that moves has two nodes.
     homes: BTreeMap<u64, (u64, Slots)>,
 }
 
@@ -24,8 +27,8 @@ impl Choice {
         Self { homes: runs.iter().map(|(node, run)| (*node, (*run, slots_of(*node)))).collect() }
     }
 
-    fn has_runs(&self, runs: &BTreeMap<u64, u64>) -> bool {
-        self.homes.iter().map(|(node, (run, _))| (node, run)).eq(runs)
+    fn has_moving_slot(&self) -> bool {
+        self.homes.values().map(|(_, slots)| slots.count()).sum::<u32>() > Slots::ALL.count()
     }
 
     fn slots_of(&self, node: u64, run: u64) -> Slots {
@@ -102,14 +105,13 @@ impl Router {
         self.presence = presence;
     }
 
-    /// Returns the home of a slot.
-    #[must_use]
-    pub fn home(&self, slot: Slot) -> Option<u64> {
-        let (_, choice) = self.choices.back()?;
-        choice.homes.iter().find(|(_, (_, slots))| slots.contains(slot)).map(|(node, _)| *node)
+    /// Returns the home of a slot, or its homes while it moves.
+    pub fn homes(&self, slot: Slot) -> impl Iterator<Item = u64> {
+        let homes = self.choices.back().into_iter().flat_map(|(_, choice)| &choice.homes);
+        homes.filter(move |(_, (_, slots))| slots.contains(slot)).map(|(node, _)| *node)
     }
 
-    /// Opens a ticket for an event of a series. Call [`Self::home`] under the same lock.
+    /// Opens a ticket for an event of a series. Call [`Self::homes`] under the same lock.
     pub fn open(&mut self, series: u128) -> Ticket {
         let number = self.next_number;
         self.next_number += 1;
@@ -173,17 +175,58 @@ impl Router {
         if let Some(choice) = self.proposed.take_if(|_| is_known) {
             self.choices.push_back((self.next_number, choice));
         }
+        if self.proposed.is_some() || !self.members.contains_key(&self.node) {
+            return;
+        }
+
+        let wanted = self.wanted_choice(now_ms);
+        if self.choices.back().is_none_or(|(_, current)| *current != wanted) {
+            self.generation += 1;
+            self.proposed = Some(wanted);
+        }
+    }
+
+    /// Spreads the slots over the serving members, and keeps each old home that is still needed.
+    fn wanted_choice(&self, now_ms: u64) -> Choice {
         let serving = self.live(now_ms).filter(|(_, it)| it.response.presence == Presence::Serving);
         let mut runs: BTreeMap<u64, u64> =
             serving.map(|(node, heard)| (node, heard.response.run)).collect();
         if runs.is_empty() {
             runs.insert(self.node, self.run);
         }
-        let is_current = self.choices.back().is_some_and(|(_, choice)| choice.has_runs(&runs));
-        if !is_current && self.proposed.is_none() {
-            self.generation += 1;
-            self.proposed = Some(Choice::new(&runs));
+
+        let mut choice = Choice::new(&runs);
+        let moved = self.exact_slots(&choice, now_ms);
+        for (node, Heard { response, .. }) in self.live(now_ms) {
+            let kept = response.exact.difference(moved);
+            if kept != Slots::NONE && response.presence != Presence::Stopped {
+                let (_, slots) = choice.homes.entry(node).or_insert((response.run, Slots::NONE));
+                *slots = slots.union(kept);
+            }
         }
+        choice
+    }
+
+    /// Returns the slots that have an exact home in a choice.
+    fn exact_slots(&self, choice: &Choice, now_ms: u64) -> Slots {
+        let of_member = |(node, heard): (u64, &Heard)| {
+            choice.slots_of(node, heard.response.run).intersection(heard.response.exact)
+        };
+        self.live(now_ms).map(of_member).fold(Slots::NONE, Slots::union)
+    }
+
+    /// Returns whether every slot has a home that has called it exact.
+    #[must_use]
+    pub fn is_exact(&self, now_ms: u64) -> bool {
+        self.choices
+            .back()
+            .is_some_and(|(_, choice)| self.exact_slots(choice, now_ms) == Slots::ALL)
+    }
+
+    /// Returns whether every member has responded within the lease.
+    #[must_use]
+    pub fn reaches_all(&self, now_ms: u64) -> bool {
+        self.live(now_ms).count() == self.members.len()
     }
 
     /// Returns whether a new choice of homes waits for another round of claims.
@@ -203,7 +246,7 @@ impl Router {
                 && claim.presence == self.presence
                 && (is_stopped || claim.slots == choice.slots_of(member, response.run))
         };
-        self.proposed.is_none() && self.live(now_ms).all(is_confirmed)
+        self.proposed.is_none() && !choice.has_moving_slot() && self.live(now_ms).all(is_confirmed)
     }
 
     /// Returns whether another member has responded within the lease and can be a home.

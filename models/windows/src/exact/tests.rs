@@ -61,7 +61,7 @@ impl Node {
 struct Running {
     origin: usize,
     ticket: Ticket,
-    /// Whether a home has responded.
+    /// Whether all its homes have responded.
     is_reserved: bool,
 }
 
@@ -112,7 +112,8 @@ impl Region {
             }
             let is_confirmed = is_accepted && home.claims.is_confirmed(origin);
             let presence = home.router.presence();
-            let response = ClaimResponse { run: home.run, now_ms, presence, is_confirmed };
+            let exact = home.claims.exact_slots(now_ms);
+            let response = ClaimResponse { run: home.run, now_ms, presence, is_confirmed, exact };
             self.nodes[from].router.receive(to as u64, &claim, response, now_ms);
         }
         self.nodes[from].router.choose(now_ms);
@@ -126,23 +127,46 @@ impl Region {
         }
     }
 
-    /// Begins a decision. Checks its value if it is exact, and returns whether it is.
+    /// Settles the region, with a decision at each of these nodes in every step. All must be exact.
+    fn settle_under_traffic(&mut self, deciding: &[usize]) {
+        for step in 0..90 {
+            self.now_ms += 20;
+            (0..3).for_each(|to| self.batch(step % 3, to));
+            self.round(step % 3);
+            for node in deciding {
+                assert!(self.begin(*node), "slot {:?}, step {step}, node {node}", self.slot);
+                self.record(0);
+            }
+        }
+    }
+
+    /// Begins a decision. Checks each exact value, and returns whether it has one.
     fn begin(&mut self, origin: usize) -> bool {
-        let Some(home) = self.nodes[origin].router.home(self.slot) else { return false };
-        let ticket = self.nodes[origin].router.open(SERIES);
-        let is_reserved = self.reaches(origin, home as usize);
-        let Node { claims, events, parts, .. } = &mut self.nodes[home as usize];
-        let is_exact = is_reserved && claims.exact_slots(self.now_ms).contains(self.slot);
-        if is_reserved {
+        let router = &mut self.nodes[origin].router;
+        let homes: Vec<usize> = router.homes(self.slot).map(|home| home as usize).collect();
+        if homes.is_empty() {
+            return false;
+        }
+        let ticket = router.open(SERIES);
+        let is_reserved = homes.iter().all(|home| self.reaches(origin, *home));
+
+        let mut has_exact_value = false;
+        for home in homes {
+            if !self.reaches(origin, home) {
+                continue;
+            }
+            let Node { claims, events, parts, .. } = &mut self.nodes[home];
+            let is_exact = claims.exact_slots(self.now_ms).contains(self.slot);
             events.remove(SERIES, |of, ticket| parts[of as usize].1.includes(ticket));
             let value = parts.iter().map(|part| part.0).sum::<u64>() + events.count() as u64;
             let allowed = self.least..=self.most;
             assert!(!is_exact || allowed.contains(&value), "{value} is not in {allowed:?}");
             events.add(SERIES, Provisional { origin: origin as u64, ticket, event: () });
+            has_exact_value |= is_exact;
         }
         (self.least, self.most) = (self.least + u64::from(is_reserved), self.most + 1);
         self.running.push(Running { origin, ticket, is_reserved });
-        is_exact
+        has_exact_value
     }
 
     fn record(&mut self, index: usize) {
@@ -163,7 +187,7 @@ impl Region {
     }
 
     fn home(&self) -> usize {
-        self.nodes[0].router.home(self.slot).unwrap() as usize
+        self.nodes[0].router.homes(self.slot).next().unwrap() as usize
     }
 
     fn isolate(&mut self, node: usize) {
@@ -213,7 +237,7 @@ fn a_silent_home_is_replaced_and_nothing_is_exact_until_it_is_back_or_removed() 
     let (home, other) = (region.home(), (region.home() + 1) % 3);
     region.isolate(home);
     region.settle();
-    assert_ne!(region.nodes[other].router.home(region.slot), Some(home as u64));
+    assert!(region.nodes[other].router.homes(region.slot).all(|node| node != home as u64));
     assert!(!region.begin(other));
     let rest: Vec<u64> = NODES.into_iter().filter(|node| *node != home as u64).collect();
     for node in &mut region.nodes {
@@ -235,4 +259,41 @@ fn a_region_stays_exact_while_a_drained_member_is_away() {
     region.isolate(home);
     region.settle();
     assert!(region.begin(other));
+}
+
+#[test]
+fn every_value_stays_exact_through_a_planned_restart() {
+    for slot in (0..12).map(Slot) {
+        let mut region = Region::new(slot);
+
+        region.nodes[2].router.set_presence(Presence::Draining);
+        region.settle_under_traffic(&[0, 1, 2]);
+        assert!(!region.nodes[2].claims.is_claimed(region.now_ms));
+        region.nodes[2].router.set_presence(Presence::Stopped);
+        region.settle_under_traffic(&[0, 1]);
+
+        region.crash(2);
+        region.nodes[2].router.set_presence(Presence::Stopped);
+        region.settle_under_traffic(&[0, 1]);
+        region.nodes[2].router.set_presence(Presence::Serving);
+        region.settle_under_traffic(&[0, 1, 2]);
+
+        for node in &region.nodes {
+            assert!(node.router.is_steady(region.now_ms) && node.router.is_exact(region.now_ms));
+            assert_eq!(
+                node.router.homes(slot).collect::<Vec<_>>(),
+                [home_of(slot, NODES).unwrap()]
+            );
+        }
+    }
+}
+
+#[test]
+fn a_member_that_joins_leaves_the_region_exact() {
+    let mut region = Region::new(Slot(0));
+    for node in &mut region.nodes {
+        node.router.set_members(&[0, 1, 2, 3]);
+        node.claims.set_members(&[0, 1, 2, 3]);
+    }
+    region.settle_under_traffic(&[0, 1, 2]);
 }

@@ -41,17 +41,26 @@ impl ExactWindows {
         self.activation.requested_at.lock().is_some_and(|at| at.elapsed() < REQUEST_LIFETIME)
     }
 
-    /// Waits until this node is about to serve an exact window.
-    pub async fn wait_for_activation(&self) {
+    /// Makes the next round of claims due now.
+    pub(super) fn request_round(&self) {
+        self.activation.requested.notify_one();
+    }
+
+    /// Waits until a round of claims is due before its time.
+    pub async fn wait_for_round(&self) {
         self.activation.requested.notified().await;
     }
 
     /// Resumes paused claims, and waits briefly for their confirmation or until `is_urgent`. Blocking.
     pub(crate) fn activate(&self, is_urgent: impl Fn() -> bool) {
+        if !self.has_peers() {
+            return;
+        }
+
         let started = Instant::now();
         let was_paused = self.are_claims_paused();
         *self.activation.requested_at.lock() = Some(started);
-        self.activation.requested.notify_one();
+        self.request_round();
 
         while was_paused && !self.has_confirmed_homes() {
             if started.elapsed() >= WAIT_MAX || is_urgent() {
@@ -63,7 +72,6 @@ impl ExactWindows {
     }
 
     fn has_confirmed_homes(&self) -> bool {
-        let (slots, slots_exact) = self.own_slots();
-        !self.are_claims_paused() && self.is_steady() && slots_exact == slots
+        !self.are_claims_paused() && self.is_steady() && self.is_exact()
     }
 }

@@ -8,9 +8,12 @@ use verdict_rules::window::WindowReading;
 use verdict_windows::exact::{Claim, ClaimResponse, Provisional};
 use verdict_windows::{EventValue, Origin, Query, Ticket, WindowStore};
 
-use super::{ExactRead, ExactValues, ExactWindows, HomeState, Reservation, ReservedEvent};
+use super::{
+    ExactRead, ExactValue, ExactValues, ExactWindows, HomeState, Reservation, ReservedEvent,
+};
+use crate::windows::running::window_end;
 
-/// The most by which a home moves the end of a window past its own clock, in milliseconds.
+/// The most by which a home moves the end of a window past the origin's clock, in milliseconds.
 const CLOCK_SKEW_MS_MAX: i64 = 1_000;
 
 impl ExactWindows {
@@ -21,22 +24,23 @@ impl ExactWindows {
         store: &WindowStore,
         from: u64,
         reservation: &Reservation,
-        now: TimestampMs,
     ) -> ExactValues {
         let home = &mut *self.home.lock();
-        let end = home.window_end(reservation, now);
+        let newest = home.advance_time(reservation);
         let exact = home.claims.exact_slots(self.now_ms());
         let mut found = ExactValues {
             values: Vec::with_capacity(reservation.reads.len()),
-            is_exact: home.claims.is_member(from),
             is_partial: false,
             lag_ms: 0,
         };
         for read in &reservation.reads {
+            let end = window_end(read.span, reservation.as_of, newest);
             let reading = self.read(home, store, (from, reservation.request), read, end);
-            found.is_exact &= exact.contains(read.slot);
             found.is_partial |= !reading.complete;
-            found.values.push(reading.value.ok().as_ref().map(StoredValue::from));
+            found.values.push(ExactValue {
+                value: reading.value.ok().as_ref().map(StoredValue::from),
+                is_exact: home.claims.is_member(from) && exact.contains(read.slot),
+            });
         }
         for read in &reservation.reads {
             let Some(addition) = &read.addition else { continue };
@@ -49,7 +53,7 @@ impl ExactWindows {
                 home.events.add(read.series, Provisional { origin: from, ticket, event });
             if !(is_added && is_known_run) {
                 home.claims.withdraw(from);
-                found.is_exact = false;
+                found.mark_inexact();
             }
         }
         found
@@ -90,7 +94,11 @@ impl ExactWindows {
     ) -> ClaimResponse {
         let presence = self.router.lock().presence();
         let (home, now_ms) = (&mut *self.home.lock(), self.now_ms());
+        let is_new_stage = home.claims.presence_of(from) != Some(claim.presence);
         let is_accepted = home.claims.receive(from, claim, now_ms);
+        if is_accepted && is_new_stage && from != self.node {
+            self.request_round();
+        }
         // Times are rounded down, so only the millisecond before is surely complete.
         let through_ms = complete_at.and_then(|at| self.milliseconds_at(at).checked_sub(1));
         let through_ms = if from == self.node { Some(now_ms) } else { through_ms };
@@ -102,7 +110,8 @@ impl ExactWindows {
             });
         }
         let is_confirmed = is_accepted && home.claims.is_confirmed(from);
-        ClaimResponse { run: self.run, now_ms, presence, is_confirmed }
+        let exact = home.claims.exact_slots(now_ms);
+        ClaimResponse { run: self.run, now_ms, presence, is_confirmed, exact }
     }
 
     /// Removes the provisional events of a member's failed decision.
@@ -115,15 +124,12 @@ impl ExactWindows {
 }
 
 impl HomeState {
-    /// Returns the time at which the windows of a reservation end. Requests overtake each other, and
-    /// clocks differ. A window that ended at the request's own time would miss events that the home has
-    /// already counted in the next bucket.
-    fn window_end(&mut self, reservation: &Reservation, now: TimestampMs) -> TimestampMs {
-        if !reservation.is_present {
-            return reservation.as_of;
-        }
-        let latest = TimestampMs(now.0.saturating_add(CLOCK_SKEW_MS_MAX));
-        self.newest = self.newest.max(reservation.as_of).min(latest);
-        self.newest.max(now).max(reservation.as_of)
+    /// Returns the newest time of a decision for the present, as far as this reservation must see it.
+    /// The home's own clock has no part in this, because it may be wrong.
+    fn advance_time(&mut self, reservation: &Reservation) -> TimestampMs {
+        let Some(sent_at) = reservation.sent_at else { return reservation.as_of };
+        let latest = TimestampMs(sent_at.0.saturating_add(CLOCK_SKEW_MS_MAX));
+        self.newest = self.newest.clamp(sent_at, latest);
+        self.newest
     }
 }

@@ -15,8 +15,8 @@ pub struct Reservation {
     pub flow: String,
     /// The time of the decision.
     pub as_of: TimestampMs,
-    /// Whether that is the time of the request's arrival, and not one that the client chose.
-    pub is_present: bool,
+    /// The origin's time, if the decision is for the present; `None` if the client chose `as_of`.
+    pub sent_at: Option<TimestampMs>,
     /// The windows.
     pub reads: Vec<ExactRead>,
     /// The hash of the request id.
@@ -49,15 +49,28 @@ pub struct Addition {
     pub value: Option<EventValue>,
 }
 
+/// The value of one window at its home.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ExactValue {
+    /// The value without the decision's own event.
+    pub value: Option<StoredValue>,
+    /// Whether the home knows every event of its region in this window.
+    pub is_exact: bool,
+}
+
 /// A home's response to a reservation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ExactValues {
-    /// The values without the decision's own events, in the order of the reads.
-    pub values: Vec<Option<StoredValue>>,
-    /// Whether the home knows every event of its region in these windows.
-    pub is_exact: bool,
+    /// The values in the order of the reads.
+    pub values: Vec<ExactValue>,
     /// Whether a decision at the home would say `windows_partial`.
     pub is_partial: bool,
     /// The home's lag for the flow.
     pub lag_ms: u64,
+}
+
+impl ExactValues {
+    pub(super) fn mark_inexact(&mut self) {
+        self.values.iter_mut().for_each(|value| value.is_exact = false);
+    }
 }

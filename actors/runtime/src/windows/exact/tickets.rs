@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
 use verdict_windows::exact::{Router, Slot};
 use verdict_windows::{Settled, Ticket};
 
 use super::ExactWindows;
 
-#[derive(Debug, Clone, Copy)]
+/// The home of a slot, or both homes while it moves.
+pub(crate) type Homes = SmallVec<[u64; 2]>;
+
+#[derive(Debug)]
 struct OpenTicket {
     series: u128,
-    home: u64,
+    homes: Homes,
     ticket: Ticket,
 }
 
@@ -27,20 +31,25 @@ impl Tickets {
         Self { exact, open: Vec::new() }
     }
 
-    /// Returns home and ticket for the request's event in a series. A second window of the series, or
+    /// Returns homes and ticket for the request's event in a series. A second window of the series, or
     /// a second attempt in a rollout, gets the same.
     pub(crate) fn open(
         &mut self,
         router: &mut Router,
         slot: Slot,
         series: u128,
-    ) -> Option<(u64, Ticket)> {
+    ) -> Option<(Homes, Ticket)> {
         if let Some(known) = self.open.iter().find(|open| open.series == series) {
-            return Some((known.home, known.ticket));
+            return Some((known.homes.clone(), known.ticket));
         }
-        let (home, ticket) = (router.home(slot)?, router.open(series));
-        self.open.push(OpenTicket { series, home, ticket });
-        Some((home, ticket))
+        let homes: Homes = router.homes(slot).collect();
+        if homes.is_empty() {
+            return None;
+        }
+
+        let ticket = router.open(series);
+        self.open.push(OpenTicket { series, homes: homes.clone(), ticket });
+        Some((homes, ticket))
     }
 
     /// Returns the marks with which the request's events enter their series.
@@ -61,9 +70,11 @@ impl Tickets {
 impl Drop for Tickets {
     fn drop(&mut self) {
         let mut by_home: BTreeMap<u64, Vec<(u128, Ticket)>> = BTreeMap::new();
-        for OpenTicket { series, home, ticket } in self.open.drain(..) {
+        for OpenTicket { series, homes, ticket } in self.open.drain(..) {
             self.exact.router.lock().close(ticket);
-            by_home.entry(home).or_default().push((series, ticket));
+            for home in homes {
+                by_home.entry(home).or_default().push((series, ticket));
+            }
         }
         for (home, tickets) in by_home {
             self.exact.release(home, tickets);
