@@ -8,6 +8,7 @@ mod attempts;
 mod buckets;
 mod content;
 mod labels;
+mod local;
 mod migrations;
 mod outbox;
 mod receipts;

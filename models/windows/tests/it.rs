@@ -12,6 +12,8 @@ mod doubles;
 mod ending;
 #[path = "it/journals.rs"]
 mod journals;
+#[path = "it/outage.rs"]
+mod outage;
 #[path = "it/room.rs"]
 mod room;
 #[path = "it/snapshots.rs"]

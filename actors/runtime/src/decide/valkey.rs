@@ -95,6 +95,9 @@ impl Decision<'_> {
 
         let Some(found) = found else {
             metrics::counter!("verdict_windows_unavailable_total").increment(1);
+            if let Some(valkey) = core.valkey.as_ref().filter(|_| !self.timing.requires_windows) {
+                read.values = valkey.local_values(&lookup);
+            }
             return read.causes.add(Cause::Unavailable);
         };
 

@@ -159,7 +159,9 @@ impl Decision<'_> {
 
     fn finish_read(&mut self, session: &mut Session, read: Read) {
         let mut causes = read.causes;
-        if !causes.has(Cause::Unavailable) {
+        if causes.has(Cause::Unavailable) {
+            session.set_window_bounds(read.values);
+        } else {
             session.set_windows(read.values, read.lag_ms);
         }
 

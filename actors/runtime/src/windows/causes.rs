@@ -76,7 +76,7 @@ impl Causes {
             return Marks::default();
         }
         if self.has(Cause::Unavailable) {
-            // There is no value that could be partial.
+            // The values are only bounds, which the mark of the outage says.
             return Marks { has_failed: true, ..Marks::default() };
         }
 

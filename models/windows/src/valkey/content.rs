@@ -164,7 +164,7 @@ impl Folded {
         slots * (size_of::<Slot>() + size_of::<Bucket>())
     }
 
-    fn add(&mut self, Entry { source, events }: &Entry, now: TimestampMs) {
+    pub(super) fn add(&mut self, Entry { source, events }: &Entry, now: TimestampMs) {
         self.receipts.add(source.recorded_ms());
         if events.is_empty() {
             self.missing_until_ms = self.missing_until_ms.max(Some(source.received_ms));

@@ -1,13 +1,15 @@
 //! The entries of one journal that Valkey has not confirmed. It only saves a read of the journal, so a
-//! full outbox forgets them.
+//! full outbox forgets them. While a lane cannot be read, the outbox also counts its entries.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use verdict_config::TimestampMs;
 
-use super::{Entry, Key, LANES};
+use super::local::LocalCounts;
+use super::{Content, Entry, Key, LANES, Source};
 use crate::UnitTag;
 
 const ENTRIES_MAX: usize = 100_000;
@@ -32,6 +34,8 @@ struct Lane {
     /// The place before which Valkey has every entry.
     confirmed: u64,
     entries: VecDeque<Placed>,
+    /// The counts since a read of the lane has failed.
+    local: Option<LocalCounts>,
 }
 
 /// The waiting entries by lane.
@@ -61,6 +65,10 @@ impl Outbox {
         self.ahead_ms.fetch_max(placed.entry.ahead_ms(), Ordering::Relaxed);
 
         let lane = &mut *self.lanes[placed.key.lane()].lock();
+        if let Some(local) = &mut lane.local {
+            local.add(placed.key, &placed.entry);
+        }
+
         let place = placed.place;
         lane.entries.push_back(placed);
         // A lane that is away must not cost the others their entries.
@@ -117,6 +125,36 @@ impl Outbox {
         let applies =
             |it: &&Placed| it.key == key || (it.key == unit && it.entry.events.is_empty());
         (lane.floor, lane.entries.iter().filter(applies).cloned().collect())
+    }
+
+    /// Reads what this node has counted of a key that Valkey cannot give, and reserves the reader's entry
+    /// in the same step. The first call for a lane starts its counts, with the entries that wait.
+    pub fn read_local(
+        &self,
+        key: Key,
+        reader: &Source,
+        reserved: Option<&Entry>,
+        read: impl FnOnce(&Content),
+    ) {
+        let Lane { entries, local, .. } = &mut *self.lanes[key.lane()].lock();
+        let local = local.get_or_insert_with(|| {
+            let mut counts = LocalCounts::default();
+            entries.iter().for_each(|placed| counts.add(placed.key, &placed.entry));
+            counts
+        });
+        local.read(key, reader, reserved, read);
+    }
+
+    /// Ends a reservation of [`Self::read_local`] that no record has.
+    pub fn cancel_local(&self, key: Key, id: u64) {
+        if let Some(local) = &mut self.lanes[key.lane()].lock().local {
+            local.cancel(key, id);
+        }
+    }
+
+    /// Drops the local counts of a lane that responds, unless a read has failed lately.
+    pub fn expire_local(&self, lane: usize, now: TimestampMs) {
+        let _expired = self.lanes[lane].lock().local.take_if(|local| local.is_expired(now));
     }
 
     /// Returns whether Valkey has confirmed all entries before a place.

@@ -88,6 +88,8 @@ struct KeyRead {
 
 impl Reservations for Valkey {
     fn cancel(&self, key: Key, id: u64) {
+        self.journal.valkey().waiting.cancel_local(key, id);
+
         let mut cancelled = self.lanes[key.lane()].cancelled.lock();
         if cancelled.len() < CANCELLED_MAX && !cancelled.contains(&(key, id)) {
             cancelled.push((key, id));
@@ -189,6 +191,33 @@ impl Valkey {
         found.has_lost |= is_lagging && keys.iter().any(|key| self.storage.is_full(key.lane()));
         found.is_partial |= found.has_lost || is_lagging;
         Some(found)
+    }
+
+    /// Returns the values over this node's own events, after [`Self::look_up`] has failed.
+    pub fn local_values(&self, lookup: &Lookup<'_>) -> Vec<Option<Value>> {
+        let mut keys: Vec<Key> = Vec::new();
+        let read_keys = lookup.windows.iter().map(|(_, _, series)| Key::of(*series));
+        for key in read_keys.chain(lookup.reserved.iter().map(|(key, _)| *key)) {
+            if !keys.contains(&key) {
+                keys.push(key);
+            }
+        }
+
+        let mut values = vec![None; lookup.windows.len()];
+        for key in keys {
+            let reserved = lookup.reserved.iter().find(|(known, _)| *known == key);
+            let reserved = reserved.map(|(_, entry)| entry);
+            self.journal.valkey().waiting.read_local(key, &lookup.reader, reserved, |content| {
+                for ((read, _, series), value) in lookup.windows.iter().zip(&mut values) {
+                    if Key::of(*series) == key
+                        && let Some(query) = Query::of(*series, read, lookup.as_of)
+                    {
+                        *value = content.read(query, None, lookup.is_present).value.ok();
+                    }
+                }
+            });
+        }
+        values
     }
 
     /// Adds what a lane may lack of a window.

@@ -222,6 +222,7 @@ impl Valkey {
         }
         lane.view.store(Arc::new(view));
         journal.valkey().waiting.confirm(number, next_place(journal, &cursor));
+        journal.valkey().waiting.expire_local(number, clock::now());
         true
     }
 }
