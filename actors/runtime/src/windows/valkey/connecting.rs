@@ -1,12 +1,15 @@
 //! New connections. Each reads the credentials from their files, so a rotation needs no restart.
 
-use std::time::Duration;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 
 use redis::aio::MultiplexedConnection;
+use redis::io::AsyncDNSResolver;
 use redis::io::tcp::TcpSettings;
 use redis::{
     AsyncConnectionConfig, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo, FromRedisValue,
-    InfoDict, IntoConnectionInfo, RedisConnectionInfo, RedisResult, TlsCertificates, Value,
+    InfoDict, IntoConnectionInfo, RedisConnectionInfo, RedisError, RedisFuture, RedisResult,
+    TlsCertificates, Value,
 };
 use verdict_config::settings::WindowsSettings;
 use verdict_config::{Code, Fault};
@@ -28,6 +31,7 @@ pub(super) struct Link {
     pub mode: Mode,
     /// The name of the server's process, unless the server hides it.
     pub run: Option<String>,
+    pub opened: Instant,
     connection: MultiplexedConnection,
 }
 
@@ -77,10 +81,40 @@ pub(super) fn read_addresses(settings: &WindowsSettings) -> Result<Vec<Connectio
     Ok(addresses)
 }
 
+/// The resolver that gives one IP address for any name, so that TLS verifies that name at that address.
+struct FixedAddress(IpAddr);
+
+impl AsyncDNSResolver for FixedAddress {
+    fn resolve<'a, 'b: 'a>(
+        &'a self,
+        _host: &'b str,
+        port: u16,
+    ) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
+        let addresses: Box<dyn Iterator<Item = SocketAddr> + Send + 'a> =
+            Box::new(std::iter::once(SocketAddr::new(self.0, port)));
+        Box::pin(std::future::ready(Ok(addresses)))
+    }
+}
+
+/// Returns the host of an address with TLS.
+fn tls_host(address: &ConnectionInfo) -> Option<&str> {
+    match address.addr() {
+        ConnectionAddr::TcpTls { host, .. } => Some(host),
+        _ => None,
+    }
+}
+
+fn is_wrong_name(error: &RedisError) -> bool {
+    // The library keeps only the text of an error of TLS.
+    error.to_string().contains("not valid for name")
+}
+
 pub(super) struct Credentials {
     password: Option<String>,
     sentinel_password: Option<String>,
     certificates: Option<TlsCertificates>,
+    /// The host names that the settings give with TLS.
+    host_names: Vec<String>,
 }
 
 impl Credentials {
@@ -101,6 +135,10 @@ impl Credentials {
         let has_files = roots.is_some() || client_tls.is_some();
         let certificates = TlsCertificates { client_tls, root_cert: roots.map(String::into_bytes) };
 
+        let listed = read_addresses(settings)?;
+        let hosts = listed.iter().filter_map(tls_host);
+        let host_names = hosts.filter(|host| host.parse::<IpAddr>().is_err()).map(str::to_owned);
+
         let password = settings.valkey_password.as_ref();
         let sentinel_password = settings.valkey_sentinel_password.as_ref();
         Ok(Self {
@@ -111,15 +149,31 @@ impl Credentials {
                 .map(|secret| read_secret("windows.valkey_sentinel_password", secret))
                 .transpose()?,
             certificates: has_files.then_some(certificates),
+            host_names: host_names.collect(),
         })
     }
 
+    /// Connects to a server. Managed clusters name their shards by IP address, and have a certificate
+    /// only for their host name. So such a server may show a certificate for a name of the settings.
     pub async fn connect(&self, address: &ConnectionInfo) -> RedisResult<Link> {
+        let mut result = self.log_in(address, None).await;
+
+        let is_ip = tls_host(address).is_some_and(|host| host.parse::<IpAddr>().is_ok());
+        for name in &self.host_names {
+            if is_ip && result.as_ref().is_err_and(is_wrong_name) {
+                result = self.log_in(address, Some(name)).await;
+            }
+        }
+        result
+    }
+
+    /// `name` replaces the IP address in the verification of the certificate.
+    async fn log_in(&self, address: &ConnectionInfo, name: Option<&str>) -> RedisResult<Link> {
         let mut login = address.redis_settings().clone();
         if let Some(password) = &self.password {
             login = login.set_password(password);
         }
-        let refusal = match self.open(address, login).await {
+        let refusal = match self.open(address, name, login).await {
             Err(error) if !error.is_io_error() => error,
             result => return result,
         };
@@ -129,28 +183,44 @@ impl Credentials {
         if let Some(password) = &self.sentinel_password {
             login = login.set_password(password);
         }
-        let link = self.open(address, login).await.ok();
+        let link = self.open(address, name, login).await.ok();
         link.filter(|link| link.mode == Mode::Sentinel).ok_or(refusal)
     }
 
     async fn open(
         &self,
         address: &ConnectionInfo,
+        name: Option<&str>,
         login: RedisConnectionInfo,
     ) -> RedisResult<Link> {
+        let mut config = AsyncConnectionConfig::new()
+            .set_connection_timeout(Some(TIMEOUT))
+            .set_response_timeout(Some(TIMEOUT))
+            .set_pipeline_buffer_size(1_024);
+        let mut server = address.addr().clone();
+        if let Some(name) = name
+            && let ConnectionAddr::TcpTls { host, .. } = &mut server
+            && let Ok(ip) = host.parse()
+        {
+            config = config.set_dns_resolver(FixedAddress(ip));
+            name.clone_into(host);
+        }
+
         // `CLIENT SETINFO` would need one more permission.
-        let target = address.clone().set_redis_settings(login.set_skip_set_lib_name());
+        let login = login.set_skip_set_lib_name();
+        let target = address.clone().set_addr(server).set_redis_settings(login);
         let client = match self.certificates.clone() {
             Some(certificates) => redis::Client::build_with_tls(target, certificates)?,
             None => redis::Client::open(target)?,
         };
-        let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(TIMEOUT))
-            .set_response_timeout(Some(TIMEOUT))
-            .set_pipeline_buffer_size(1_024);
         let connection = client.get_multiplexed_async_connection_with_config(&config).await?;
-        let mut link =
-            Link { address: address.clone(), mode: Mode::Standalone, run: None, connection };
+        let mut link = Link {
+            address: address.clone(),
+            mode: Mode::Standalone,
+            run: None,
+            opened: Instant::now(),
+            connection,
+        };
 
         let info: InfoDict = link.query(&redis::cmd("INFO")).await?;
         link.run = info.get("run_id");
