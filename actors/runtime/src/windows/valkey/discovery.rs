@@ -20,6 +20,9 @@ const SLOTS: u16 = 16_384;
 const MEMBERS_MAX: usize = 4 * LANES;
 /// The time without any Sentinel after which a node warns. One timeout is shorter.
 const SENTINEL_GRACE: Duration = Duration::from_secs(2);
+/// The age from which an unusable response ends a connection while all lanes work. Otherwise each
+/// search would connect to every listed replica again.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The servers of a range of slots, the primary first.
 struct Shard {
@@ -126,7 +129,13 @@ impl Discovery {
         };
 
         self.client.retain_links(|link| {
-            listed.iter().chain(&self.members).any(|known| known.addr() == link.address.addr())
+            let has_link = |known: &ConnectionInfo| known.addr() == link.address.addr();
+
+            // A listed name may have moved to a server that knows more.
+            let has_failed = routed.is_err()
+                && listed.iter().any(has_link)
+                && self.client.lanes_of(link).is_empty();
+            !has_failed && listed.iter().chain(&self.members).any(has_link)
         });
         routed
     }
@@ -238,10 +247,12 @@ async fn ask(client: &Client, address: &ConnectionInfo) -> Report {
         Mode::Standalone => ask_standalone(client, &link).await,
     };
 
-    report.unwrap_or_else(|error| {
+    // A new connection resolves the name again, which a failover may have moved.
+    let is_due = link.opened.elapsed() >= RECONNECT_INTERVAL;
+    if report.is_err() || (is_due && matches!(report, Ok(Report::Unusable(_)))) {
         client.retain_links(|open| !Arc::ptr_eq(open, &link));
-        Report::Unusable(format!("{}: {error}", address.addr()))
-    })
+    }
+    report.unwrap_or_else(|error| Report::Unusable(format!("{}: {error}", address.addr())))
 }
 
 async fn ask_cluster(link: &Link) -> RedisResult<Report> {
