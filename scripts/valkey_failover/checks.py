@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import labels, losses, lost_disks, primaries, restores
+from . import labels, losses, lost_disks, outages, primaries, restores
 
 CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "sentinel": primaries.check_sentinel,
@@ -15,6 +15,9 @@ CHECKS: dict[str, Callable[[ExitStack, Path], None]] = {
     "credentials": primaries.check_credentials,
     "hidden-policy": primaries.check_hidden_policy,
     "hung-primary": primaries.check_hung_primary,
+    "local-limit": outages.check_local_limit,
+    "moved-name": outages.check_moved_name,
+    "shards-by-address": outages.check_shards_by_address,
     "refill": losses.check_refill,
     "double-in-backfill": losses.check_double_in_backfill,
     "pending-label": labels.check_pending_label,

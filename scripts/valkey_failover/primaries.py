@@ -1,16 +1,12 @@
 """How a node finds its primaries, and logs in."""
 
-import select
 import signal
-import socket
-import socketserver
-import threading
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 from deploy_checks.common import attempt, make_certificate, require, wait
 
-from .processes import Node, Server, free_port
+from .processes import Node, Server, free_port, start_proxy
 
 
 def check_sentinel(stack: ExitStack, program: Path) -> None:
@@ -129,22 +125,9 @@ def check_credentials(stack: ExitStack, program: Path) -> None:
 def check_hidden_policy(stack: ExitStack, program: Path) -> None:
     """A server that hides its eviction policy is used only with the setting."""
     server = Server(stack)
+    url = start_proxy(stack, lambda: server, lambda data: data.replace(b"maxmemory_policy", b"maxmemory_hidden"))
 
-    class Hiding(socketserver.BaseRequestHandler):
-        def handle(self) -> None:
-            with suppress(OSError), socket.create_connection(("127.0.0.1", server.port)) as upstream:
-                other = {upstream: self.request, self.request: upstream}
-                while True:
-                    source = select.select(list(other), [], [])[0][0]
-                    if not (data := source.recv(1 << 20)):
-                        return
-                    other[source].sendall(data.replace(b"maxmemory_policy", b"maxmemory_hidden"))
-
-    proxy = stack.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Hiding))
-    threading.Thread(target=proxy.serve_forever).start()
-    stack.callback(proxy.shutdown)
-
-    node = Node(stack, program, [f"redis://127.0.0.1:{proxy.server_address[1]}"])
+    node = Node(stack, program, [url])
     wait("a warning names the setting", lambda: "valkey_assume_noeviction" in node.warnings())
     node.settings["windows.valkey_assume_noeviction"] = True
     node.start()

@@ -2,12 +2,15 @@
 
 import hashlib
 import json
+import select
 import socket
+import socketserver
 import subprocess
+import threading
 import urllib.request
 import uuid
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from deploy_checks.common import Json, require, run, wait
@@ -70,6 +73,25 @@ class Server(Process):
 
     def wait_for(self, words: str, part: str) -> None:
         wait(f"{words} has {part}", lambda: part in self.ask(words))
+
+
+def start_proxy(stack: ExitStack, target: Callable[[], Server], change: Callable[[bytes], bytes] = bytes) -> str:
+    """Returns the address of a proxy. Each connection stays with the server that `target` gave at its start."""
+
+    class Forwarding(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with suppress(OSError), socket.create_connection(("127.0.0.1", target().port)) as upstream:
+                other = {upstream: self.request, self.request: upstream}
+                while True:
+                    source = select.select(list(other), [], [])[0][0]
+                    if not (data := source.recv(1 << 20)):
+                        return
+                    other[source].sendall(change(data))
+
+    proxy = stack.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Forwarding))
+    threading.Thread(target=proxy.serve_forever).start()
+    stack.callback(proxy.shutdown)
+    return f"redis://127.0.0.1:{proxy.server_address[1]}"
 
 
 class Node(Process):
