@@ -46,6 +46,7 @@ fn windows() -> [WindowRead; 3] {
         text: text.to_owned(),
         exact: false,
         named: None,
+        money: None,
         storage: Default::default(),
     };
     [

@@ -126,6 +126,7 @@ mod tests {
             text: text.to_owned(),
             exact: false,
             named: None,
+            money: None,
             storage: Default::default(),
         })
     }

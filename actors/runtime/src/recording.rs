@@ -86,35 +86,43 @@ pub(crate) enum RequestTurn {
 struct RequestKeys<'a> {
     journal: &'a Journal,
     flow: &'a CompiledFlow,
-    keys: SmallVec<[KeySeries; 2]>,
+    keys: SmallVec<[KeySeries<'a>; 2]>,
 }
 
-struct KeySeries {
+struct KeySeries<'a> {
     key_field: u32,
+    key: &'a Value,
     /// In the order of the flow's windows.
     series: Arc<[SeriesId]>,
     /// Position of the key's next query.
     next: usize,
 }
 
-impl RequestKeys<'_> {
+impl<'a> RequestKeys<'a> {
     /// Returns the series of the next query. Queries come in the order of the flow's windows, and
     /// those of a key are complete.
-    fn next_series(&mut self, query: &WindowQuery) -> SeriesId {
+    fn next_series(&mut self, query: &'a WindowQuery) -> SeriesId {
         let key_field = query.read.key_field;
+        let windows = KeyWindows {
+            flow: self.flow.name(),
+            flow_hash: self.flow.content_hash(),
+            windows: self.flow.windows(),
+            key_field,
+        };
+
         let known = self.keys.iter().position(|key| key.key_field == key_field);
         let position = known.unwrap_or_else(|| {
-            let windows = KeyWindows {
-                flow: self.flow.name(),
-                flow_hash: self.flow.content_hash(),
-                windows: self.flow.windows(),
-                key_field,
-            };
             let series = self.journal.series_of_key(windows, &query.key);
-            self.keys.push(KeySeries { key_field, series, next: 0 });
+            self.keys.push(KeySeries { key_field, key: &query.key, series, next: 0 });
             self.keys.len() - 1
         });
+
         let key = &mut self.keys[position];
+        // The key of a window over money may also hold the currency.
+        if *key.key != query.key {
+            key.key = &query.key;
+            key.series = self.journal.series_of_key(windows, &query.key);
+        }
         key.next += 1;
         let series = key.series.get(key.next - 1).copied();
         series.unwrap_or_else(|| self.journal.series(self.flow.name(), &query.read, &query.key))

@@ -103,7 +103,8 @@ pub struct Field {
     /// The normal form in which a text is read and stored, so that its spellings link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub normalise: Option<crate::NormalForm>,
-    /// Meaning of a text that is empty or has only spaces; `value` if absent.
+    /// Meaning of a text that is empty or has only spaces. The default is `absent` for the unit and for
+    /// the key of a window, and else `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty: Option<EmptyText>,
     /// Further texts that mean that the field is absent, such as `unknown` in a column of numbers.
@@ -191,6 +192,8 @@ pub struct Schema {
     fields: Vec<(String, Field)>,
     slots: HashMap<String, u32>,
     decimals: Decimals,
+    /// Whether a blank text is a key like any other, as it was before evaluation version 6.
+    has_blank_keys: bool,
 }
 
 /// Treatment of numbers with more digits than a decimal holds (28).
@@ -224,7 +227,7 @@ impl Schema {
     pub fn new(fields: &IndexMap<String, Field>) -> Self {
         let slots = fields.keys().zip(0u32..).map(|(name, slot)| (name.clone(), slot)).collect();
         let fields = fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
-        Self { fields, slots, decimals: Decimals::Exact }
+        Self { fields, slots, decimals: Decimals::Exact, has_blank_keys: false }
     }
 
     /// Returns the schema with the input rules of an evaluation version.
@@ -234,6 +237,7 @@ impl Schema {
             field.normalise = field.normalise.map(|form| form.evaluated_by(version));
         }
 
+        self.has_blank_keys = version < EvaluationVersion::V6;
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
             EvaluationVersion::V2
@@ -245,17 +249,40 @@ impl Schema {
         self
     }
 
-    /// Returns a value as the key of a window. A web address loses its query, as in evaluation version 4,
-    /// so that its series goes on.
+    /// Makes a blank text absent in a field that is a key. A required field still accepts it, because
+    /// a new window must not make the flow reject requests.
+    pub fn mark_key(&mut self, slot: u32) {
+        let Some((_, field)) = self.fields.get_mut(slot as usize) else { return };
+        let is_text = matches!(field.field_type, FieldType::Symbol | FieldType::String);
+
+        if is_text && field.need != Presence::Required && !self.has_blank_keys {
+            field.empty.get_or_insert(EmptyText::Absent);
+        }
+    }
+
+    /// Returns whether the value of a field is blank, and so names no card, customer or other key.
     #[must_use]
-    pub fn window_key(&self, slot: u32, value: Value) -> Value {
+    pub fn is_blank_key(&self, slot: u32, value: &Value) -> bool {
+        matches!(value, Value::Text(text) if text.trim_start().is_empty())
+            && !self.has_blank_keys
+            && self.field(slot).is_some_and(|(_, field)| field.empty != Some(EmptyText::Value))
+    }
+
+    /// Returns a value as the key of a window; `None` if it is blank. A web address loses its query,
+    /// as in evaluation version 4, so that its series goes on.
+    #[must_use]
+    pub fn window_key(&self, slot: u32, value: Value) -> Option<Value> {
+        if self.is_blank_key(slot, &value) {
+            return None;
+        }
+
         let form = self.field(slot).and_then(|(_, field)| field.normalise);
-        match value {
+        Some(match value {
             Value::Text(text) if form == Some(crate::NormalForm::UrlWithQuery) => {
                 Value::Text(crate::without_query(&text).into())
             }
             other => other,
-        }
+        })
     }
 
     /// Returns the treatment of long decimals.

@@ -44,4 +44,4 @@ pub use session::{
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};
-pub use verdict_rules::{WindowFunction, WindowRead};
+pub use verdict_rules::{MIXED_SUFFIX, WindowFunction, WindowRead};

@@ -296,10 +296,10 @@ impl Session {
         &self.inputs.flow
     }
 
-    /// Returns the time for which the decision is made. Windows are read as of this time.
+    /// Returns the time as of which windows are read: that of the request, but not after its arrival.
     #[must_use]
     pub fn as_of(&self) -> TimestampMs {
-        self.inputs.as_of
+        self.inputs.counted_at()
     }
 
     /// Returns whether the request is a test, which counts in no window.

@@ -34,6 +34,7 @@ fn publish(workload: &Workload) -> CompiledRuleSet {
     let derived = DerivedFacts::default();
     let tables = BTreeMap::new();
     let environment = Environment {
+        money: None,
         windows: &[],
         schema: &workload.schema,
         derived: &derived,

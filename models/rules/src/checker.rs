@@ -2,13 +2,14 @@
 //!
 //! Types flow in one direction with one exception: a number literal takes the type of the other
 //! operand, so that `amount > 100.5` is a decimal comparison if `amount` is a decimal. No other
-//! value is converted implicitly.
+//! value changes its type implicitly.
 
 mod calendar;
 mod call;
 mod comparison;
 mod literal;
 mod math;
+mod money;
 mod number;
 mod pattern;
 mod re2;
@@ -33,6 +34,8 @@ pub(crate) struct Checker<'c, 'e> {
     pub(crate) faults: &'c mut Faults,
     /// Facts in the order in which the checker meets them, with repetition.
     pub(crate) reads: Vec<Slot>,
+    /// The money of the windows in the computation that is being checked.
+    pub(crate) money: Option<std::sync::Arc<crate::FlowMoney>>,
 }
 
 /// A node after its type check.
@@ -90,6 +93,14 @@ impl Checker<'_, '_> {
 
     /// Checks a node. `hint` is the type for number literals in it.
     pub(crate) fn check(&mut self, node: &Node, hint: Option<Type>) -> Option<Typed> {
+        let inner = self.money_in_scope(node);
+        let outer = std::mem::replace(&mut self.money, inner);
+        let typed = self.check_kind(node, hint);
+        self.money = outer;
+        typed
+    }
+
+    fn check_kind(&mut self, node: &Node, hint: Option<Type>) -> Option<Typed> {
         match &node.kind {
             NodeKind::Bool(value) => Some(Typed::Condition(Condition::Constant(*value))),
             NodeKind::Number(text) => self.number(node, text, false, hint),
@@ -178,6 +189,7 @@ impl Checker<'_, '_> {
                 Typed::Condition(self.create_atom(node, AtomKind::Truth(slot), mark))
             }
             Type::Set => Typed::Set(slot),
+            of if of.is_number() => self.read_number(slot, of),
             of => Typed::Term(Term::Fact(slot, of), of),
         }
     }

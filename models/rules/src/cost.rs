@@ -68,6 +68,7 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         | Term::AsOf
         | Term::Arithmetic(..)
         | Term::Negate(_)
+        | Term::Converted(..)
         | Term::Math(..)
         | Term::Convert(..)
         | Term::TextSize(_)
@@ -96,6 +97,7 @@ pub(crate) fn term_max(term: &Term, resources: &Resources) -> u64 {
             DECIMAL + term_max(inner, resources) + number_text(term_bytes_max(inner, resources))
         }
         Term::Math(_, operands) => operands.iter().map(|it| MATH + term_max(it, resources)).sum(),
+        Term::Converted(..) => DECIMAL,
         Term::Negate(inner) => term_max(inner, resources),
         Term::CalendarPart { part, zone, time } => {
             part.cost_units(zone) + term_max(time, resources)

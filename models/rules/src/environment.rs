@@ -17,6 +17,8 @@ pub struct Environment<'a> {
     pub derived: &'a DerivedFacts,
     /// The windows that the flow names.
     pub windows: &'a [Arc<WindowRead>],
+    /// The flow's money. Without it, windows take amounts as they are.
+    pub money: Option<&'a Arc<crate::FlowMoney>>,
     /// Lists by name.
     pub lists: &'a BTreeMap<String, Arc<ListDefinition>>,
     /// Tables by name.

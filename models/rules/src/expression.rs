@@ -164,6 +164,8 @@ pub(crate) enum Search {
 #[derive(Debug, Clone)]
 pub(crate) enum Term {
     Fact(Slot, Type),
+    /// An amount of the request in the reporting currency.
+    Converted(Slot, Type, std::sync::Arc<crate::FlowMoney>),
     Constant(Constant),
     AsOf,
     Arithmetic(Arithmetic, Box<[Term; 2]>),

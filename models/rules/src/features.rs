@@ -147,8 +147,14 @@ impl FeatureSet {
         for window in &self.windows {
             builder.window(WindowRead::clone(window));
         }
-        let mut checker =
-            Checker { builder: &mut builder, text, path, faults: &mut faults, reads: Vec::new() };
+        let mut checker = Checker {
+            builder: &mut builder,
+            text,
+            path,
+            faults: &mut faults,
+            reads: Vec::new(),
+            money: None,
+        };
         let (body, slots) = (checker.check(&node, None), checker.reads);
         let resources = builder.finish().map_err(|more| faults.extend(more));
         let (Some(body), Ok(resources), true) = (body, resources, faults.is_empty()) else {

@@ -34,6 +34,7 @@
 //! let (derived, lists, tables) = (DerivedFacts::default(), BTreeMap::new(), BTreeMap::new());
 //! let limits = RuleLimits::default();
 //! let environment = Environment {
+//!     money: None,
 //!     schema: &schema, derived: &derived, windows: &[], lists: &lists, tables: &tables, limits,
 //! };
 //! let set = compile(&definition, &environment).map_err(|faults| faults[0].to_string())?;
@@ -79,6 +80,7 @@ mod folding;
 mod index;
 mod limits;
 mod mask;
+mod money;
 mod party_hit;
 mod phase_run;
 mod resources;
@@ -102,6 +104,7 @@ pub use features::{FEATURE_PREFIX, Feature, FeatureReads, FeatureSet};
 pub use finding::{Finding, FindingKind};
 pub use limits::RuleLimits;
 pub use mask::RuleMask;
+pub use money::{FlowMoney, MIXED_SUFFIX};
 pub use rule::{
     EvaluationInput, Evidence, HitEffect, NamedWindow, Phase, RuleInfo, UnknownCause,
     WINDOW_PREFIX, WindowRead, WindowStorage,

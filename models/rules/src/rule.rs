@@ -254,6 +254,8 @@ pub struct WindowRead {
     pub named: Option<Arc<NamedWindow>>,
     /// Where its series are. The flow sets it.
     pub storage: WindowStorage,
+    /// The reading flow's currency with the counted flow's rates, if the window is over money.
+    pub money: Option<Arc<crate::FlowMoney>>,
 }
 
 /// The place of a window's series.
@@ -293,8 +295,16 @@ impl WindowRead {
     }
 
     /// Returns the key by which a decision reads the window, given the values of its fields.
-    pub fn key(&self, value_of: impl FnMut(Slot) -> Option<Value>) -> Option<Value> {
-        crate::window::key_of(self.key_fields().iter().copied().map(value_of))
+    pub fn key(&self, mut value_of: impl FnMut(Slot) -> Option<Value>) -> Option<Value> {
+        let key = crate::window::key_of(self.key_fields().iter().copied().map(&mut value_of))?;
+        let Some(money) = &self.money else { return Some(key) };
+        Some(money.key(key, self.currency_field().and_then(value_of).as_ref()))
+    }
+
+    /// Returns the field with the currency in which a decision reads a window over money.
+    #[must_use]
+    pub fn currency_field(&self) -> Option<Slot> {
+        self.money.as_ref()?.currency_field()
     }
 
     /// Returns whether a series goes with the erasure of the unit in its key.
@@ -372,12 +382,22 @@ impl WindowRead {
     }
 
     /// Returns the text that names the window's series, together with the counted flow, the measure
-    /// and the key: `"24h", card_id, amount)`, followed by the condition.
+    /// and the key: `"24h", card_id, amount)`, followed by the condition and the currency.
     ///
     /// Journals store hashes of it, so it must never change. It has neither the window's name nor
     /// `exact`: a window keeps its counts when one of them changes.
     #[must_use]
     pub fn series_text(&self) -> Cow<'_, str> {
+        let mut text = self.written_series_text();
+        if let Some(money) = &self.money {
+            text.to_mut().extend(money.series_suffix());
+        }
+        text
+    }
+
+    /// Returns [`Self::series_text`] without the currency.
+    #[must_use]
+    pub fn written_series_text(&self) -> Cow<'_, str> {
         if let Some(named) = &self.named {
             return Cow::Borrowed(&named.series_text);
         }

@@ -20,7 +20,8 @@ use crate::resources::{window_result, window_value_problem};
 use crate::unknown_names::unknown_name;
 use crate::window::{DELAY_LENGTHS_MAX, EVER_MS, SHORT_MS_MAX, WINDOW_MS_MAX, WindowSpan, key_of};
 use crate::{
-    NamedWindow, RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction, WindowRead, duration,
+    FlowMoney, MIXED_SUFFIX, NamedWindow, RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction,
+    WindowRead, duration,
 };
 use condition::WindowCondition;
 
@@ -35,6 +36,8 @@ pub struct CounterContext<'a> {
     pub counted: &'a Schema,
     /// The fields with the unit in the reading flow and in the counted one.
     pub units: [Option<&'a str>; 2],
+    /// The money of the reading flow and of the counted one.
+    pub money: Option<[&'a Arc<FlowMoney>; 2]>,
     /// Whether the reading flow has its windows in Valkey.
     pub in_valkey: bool,
     /// The label object of the counted flow.
@@ -68,7 +71,9 @@ pub struct WindowCounter {
     value: Option<Slot>,
     condition: Option<WindowCondition>,
     label: Option<LabelDefinition>,
-    /// Key, value and the fields of the condition, without repetition.
+    /// The counted flow's money, if the window is over money in several currencies.
+    money: Option<Arc<FlowMoney>>,
+    /// Key, value, currency and the fields of the condition, without repetition.
     slots: Vec<Slot>,
 }
 
@@ -117,7 +122,12 @@ impl WindowCounter {
             counts_labels,
             delay_ms,
         };
+        let money = context.money.filter(|[_, counted]| {
+            !name.ends_with(MIXED_SUFFIX)
+                && value.is_some_and(|value| counted.would_mix(function, &key, value))
+        });
         let read = WindowRead {
+            money: money.and_then(|[own, counted]| own.with_rates_of(counted)).map(Arc::new),
             function,
             window_ms: length_ms + delay_ms,
             key_field,
@@ -130,10 +140,12 @@ impl WindowCounter {
         };
         let mut slots: Vec<Slot> = key.iter().copied().chain(value).collect();
         slots.extend(condition.iter().flat_map(|condition| &condition.fields));
+        let money = money.map(|[_, counted]| Arc::clone(counted));
+        slots.extend(money.iter().filter_map(|money| money.currency_field()));
         slots.sort_unstable();
         slots.dedup();
         let (schema, label) = (context.counted.clone(), label.cloned());
-        Ok(Self { read: Arc::new(read), schema, key, value, condition, label, slots })
+        Ok(Self { read: Arc::new(read), schema, key, value, condition, label, money, slots })
     }
 
     /// Returns the window as rules read it.
@@ -146,6 +158,12 @@ impl WindowCounter {
     #[must_use]
     pub fn reads_outcome(&self) -> bool {
         self.condition.as_ref().is_some_and(|condition| condition.reads_outcome)
+    }
+
+    /// Returns whether the window adds currencies, because the reading flow names none to read.
+    #[must_use]
+    pub fn mixes_currencies(&self) -> bool {
+        self.money.is_some() && self.read.money.is_none()
     }
 
     /// Returns the label object, if the window counts labels.
@@ -170,29 +188,31 @@ impl WindowCounter {
         Facts { slots: (0..).zip(self.schema.fields()).map(read).collect() }
     }
 
-    /// Returns the value of an event as the window keeps it. Distinct values are compared like keys.
-    #[must_use]
-    pub fn kept_value(&self, value: &Value) -> Value {
-        match self.value.filter(|_| self.read.function == WindowFunction::Distinct) {
-            Some(slot) => self.schema.window_key(slot, value.clone()),
-            None => value.clone(),
-        }
-    }
-
     /// Returns the key and the value of the event that a decision or its label adds. There is none
     /// without a key, or if the condition is false or unknown. `facts` have the counted flow's slots.
     #[must_use]
-    pub fn event<'f>(
+    pub fn event(
         &self,
-        facts: &'f Facts,
+        facts: &Facts,
         decision: DecisionFacts,
         scratch: &mut Scratch,
-    ) -> Option<(Value, Option<&'f Value>)> {
+    ) -> Option<(Value, Option<Value>)> {
         let counts = decision.label.is_some() == self.read.counts_labels()
             && self.condition.as_ref().is_none_or(|it| it.holds(facts, decision, scratch));
-        let part = |slot: &Slot| Some(self.schema.window_key(*slot, facts.get(*slot)?.clone()));
+        let part = |slot: &Slot| self.schema.window_key(*slot, facts.get(*slot)?.clone());
         let key = counts.then(|| key_of(self.key.iter().map(part)))??;
-        Some((key, self.read.event_value(self.value.and_then(|slot| facts.get(slot)))))
+
+        if self.read.function == WindowFunction::Distinct {
+            // Distinct values are compared like keys.
+            return Some((key, self.value.as_ref().and_then(part)));
+        }
+
+        let value = self.read.event_value(self.value.and_then(|slot| facts.get(slot)));
+        let Some(money) = self.money.as_ref().filter(|_| !self.mixes_currencies()) else {
+            return Some((key, value.cloned()));
+        };
+        let currency = money.currency_field().and_then(|slot| facts.get(slot));
+        Some((money.key(key, currency), value.map(|amount| money.convert(amount, currency))))
     }
 }
 

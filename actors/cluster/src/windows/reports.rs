@@ -137,6 +137,18 @@ impl Cluster {
     }
 }
 
+/// Returns the fields that select a window's series. The currency is one, unless the flow converts it.
+fn key_fields(window: &WindowRead) -> Vec<u32> {
+    let apart = window.money.as_ref().filter(|money| money.currencies().reporting.is_none());
+    let currency = apart.and_then(|money| money.currency_field());
+    window.key_fields().iter().copied().chain(currency).collect()
+}
+
+fn key_name(flow: &CompiledFlow, window: &WindowRead) -> String {
+    let fields = key_fields(window).into_iter().filter_map(|slot| flow.schema().field(slot));
+    fields.map(|(name, _)| name).collect::<Vec<_>>().join("+")
+}
+
 /// Returns the name of a key field and the requested key as its value, if the field can hold it. Any
 /// other key is a list in JSON, and its name is `card+shop`.
 fn read_key(
@@ -144,30 +156,31 @@ fn read_key(
     window: &WindowRead,
     request: &WindowsRequest,
 ) -> Option<(String, Value)> {
-    let name = flow.key_names(window).join("+");
-    let texts: Vec<String> = match window.key_fields().len() {
+    let name = key_name(flow, window);
+    let field_count = key_fields(window).len();
+    let texts: Vec<String> = match field_count {
         1 => vec![request.key.clone()],
         _ => serde_json::from_str(&request.key).ok()?,
     };
-    if request.field.as_ref().is_some_and(|wanted| *wanted != name)
-        || texts.len() != window.key_fields().len()
-    {
+    if request.field.as_ref().is_some_and(|wanted| *wanted != name) || texts.len() != field_count {
         return None;
     }
+
+    let reporting = window.money.as_ref().and_then(|money| money.currencies().reporting.as_deref());
     let mut texts = texts.iter();
     let key = window.key(|slot| {
-        let (text, field) = (texts.next()?, flow.schema().field(slot)?.1);
+        let Some(text) = texts.next() else { return Some(Value::Text(reporting?.into())) };
+        let (_, field) = flow.schema().field(slot)?;
         let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
         let value =
             read(text.as_str().into()).or_else(|| read(serde_json::from_str(text).ok()?))?;
-        Some(flow.schema().window_key(slot, value))
+        flow.schema().window_key(slot, value)
     });
     Some((name, key?))
 }
 
 fn no_window(flow: &CompiledFlow) -> ClusterError {
-    let fields: BTreeSet<String> =
-        flow.windows().iter().map(|read| flow.key_names(read).join("+")).collect();
+    let fields: BTreeSet<String> = flow.windows().iter().map(|read| key_name(flow, read)).collect();
     let (name, fields) = (flow.name(), Vec::from_iter(fields).join(", "));
     let detail = if fields.is_empty() {
         format!("The flow {name} has no windows. Name a flow whose rules read one.")

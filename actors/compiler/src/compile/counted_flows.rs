@@ -24,11 +24,17 @@ impl WindowInputs {
     pub fn hash(&self, hasher: &mut Sha256) {
         for (name, flow) in &self.flows {
             hasher.update(format!("{:?}", (name, flow.all_fields(), &flow.label, &flow.regions)));
+            hasher.update(describe_money(flow));
         }
         for (name, label) in &self.labels {
             hasher.update(format!("{:?}", (name, &label.outcomes)));
         }
     }
+}
+
+/// Returns what windows read of a flow's money, for a hash.
+pub(super) fn describe_money(flow: &FlowDefinition) -> String {
+    format!("{:?}", (flow.currencies(), &flow.record.0.amount))
 }
 
 impl Compiler<'_> {

@@ -18,7 +18,7 @@ use verdict_decisions::{
 use verdict_rules::CompiledRuleSet;
 
 use super::arm_rule_sets::{ArmRuleSet, split_sets};
-use super::counted_flows::WindowInputs;
+use super::counted_flows::{WindowInputs, describe_money};
 use super::{ChangedObject, Compiler, id_of, is_for_flows};
 use crate::objects::{TypedObject, TypedValue, objects_of_kind};
 use crate::{ObjectFinding, RuleSetTests, ServedFlow};
@@ -324,6 +324,16 @@ impl Compiler<'_> {
                 .as_bytes(),
         );
         inputs.windows.hash(&mut facts);
+        facts.update(describe_money(definition));
+        if definition.currency_field().is_some() || !inputs.windows.flows.is_empty() {
+            // A model that learnt from mixed currencies adds windows and features to the flow.
+            let models = self.models.values().filter(|model| !model.definitions.is_empty());
+            let learnt: BTreeSet<String> = models
+                .map(|model| format!("{:?}", (&model.task, &model.columns, &model.definitions)))
+                .collect();
+            facts.update(format!("{learnt:?}"));
+        }
+
         let mut keys = BTreeMap::new();
         let is_merged = |name: &String| inputs.arm_sets.iter().any(|set| set.key == *name);
         for name in inputs.rule_sets.keys().filter(|name| !is_merged(name)) {

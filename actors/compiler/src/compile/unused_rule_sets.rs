@@ -67,6 +67,7 @@ impl Compiler<'_> {
         let (derived, features) =
             CompiledFlow::facts_for_rules(&flow, &self.dependencies(&inputs, &flags));
         let environment = Environment {
+            money: None,
             schema: &Schema::new(&flow.all_fields()).evaluated_by(self.options.limits.evaluation),
             derived: &derived,
             windows: &features.windows,

@@ -146,6 +146,7 @@ pub fn read(function: WindowFunction, window: &str) -> WindowRead {
         text: format!("{name}(\"{window}\", {fields})"),
         exact: false,
         named: None,
+        money: None,
         storage: Default::default(),
     }
 }

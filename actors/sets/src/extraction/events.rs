@@ -129,7 +129,7 @@ impl Reader<'_> {
         let version = self.deciding_flow(&recorded)?;
         let (journal, served) = (self.access.journal(), &self.columns.flow);
         let Recorded { stored, record, .. } = &recorded;
-        let as_of = record.open.as_of;
+        let as_of = record.open.counted_at();
         if !journal.counts_event(as_of, stored.at) {
             return Ok(());
         }

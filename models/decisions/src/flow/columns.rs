@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use verdict_config::definition::{FeatureDefinition, FlowDefinition};
 use verdict_config::model::ModelColumn;
 use verdict_config::{FieldType, Schema};
-use verdict_rules::{FEATURE_PREFIX, Feature, FeatureSet, WINDOW_PREFIX, WindowRead};
+use verdict_rules::{FEATURE_PREFIX, Feature, FeatureSet, MIXED_SUFFIX, WINDOW_PREFIX, WindowRead};
 
 use super::CompiledFlow;
 use crate::dependencies::ModelInterface;
@@ -113,7 +113,71 @@ pub(super) fn windows_of(source: ColumnSource, set: &FeatureSet) -> BTreeSet<usi
     }
 }
 
+/// The texts by which models and records name the windows and features of a flow.
+#[derive(Clone, Copy)]
+pub(super) struct Definitions<'f> {
+    pub schema: &'f Schema,
+    pub set: &'f FeatureSet,
+}
+
+impl Definitions<'_> {
+    /// With `is_mixed`, the window takes amounts as they are, as before evaluation version 6.
+    fn window(self, read: &WindowRead, is_mixed: bool) -> String {
+        let series = if is_mixed { read.written_series_text() } else { read.series_text() };
+        let mut text = format!("{}({series}", read.function.as_str());
+
+        if let Some(named) = &read.named {
+            let key = named.key_fields.iter().filter_map(|slot| Some(self.schema.field(*slot)?.0));
+            let key = key.collect::<Vec<_>>().join("+");
+            text.extend(named.flow.iter().flat_map(|flow| [" of the flow ", flow]));
+            text.extend(named.has_source_key.then_some([" by ", &key]).into_iter().flatten());
+        }
+        text
+    }
+
+    fn column(self, column: &FlowColumn, is_mixed: bool) -> Option<String> {
+        let FeatureSet { features, windows } = self.set;
+        let feature = match column.source {
+            ColumnSource::Field(_) => return None,
+            ColumnSource::Window(at) => return Some(self.window(windows.get(at)?, is_mixed)),
+            ColumnSource::Feature(at) => features.get(at)?,
+        };
+
+        // The text of a call says everything but its currency.
+        let windows = feature.reads.windows.iter().filter_map(|at| windows.get(*at));
+        let windows =
+            windows.filter(|read| read.named.is_some() || (read.money.is_some() && !is_mixed));
+        let features = feature.reads.features.iter().filter_map(|at| features.get(*at));
+        let parts: BTreeSet<String> = windows
+            .map(|read| format!("; {} = {}", read.text, self.window(read, is_mixed)))
+            .chain(features.map(|it| format!("; {FEATURE_PREFIX}{} = {}", it.name, it.text)))
+            .collect();
+        Some(std::iter::once(feature.text.clone()).chain(parts).collect())
+    }
+
+    /// Returns whether a model has learnt a column as it is written, but with mixed currencies.
+    pub fn was_mixed(self, column: &FlowColumn, learnt: &str) -> bool {
+        let is_learnt = |is_mixed| self.column(column, is_mixed).as_deref() == Some(learnt);
+        !is_learnt(false) && is_learnt(true)
+    }
+
+    /// Returns the column that has the values which such a model has learnt.
+    pub fn mixed_copy<'c>(
+        self,
+        columns: &'c [FlowColumn],
+        column: &FlowColumn,
+        learnt: &str,
+    ) -> Option<&'c FlowColumn> {
+        let copy = find(columns, &format!("{}{MIXED_SUFFIX}", column.name))?;
+        self.was_mixed(column, learnt).then_some(copy)
+    }
+}
+
 impl CompiledFlow {
+    const fn definition_texts(&self) -> Definitions<'_> {
+        Definitions { schema: &self.schema, set: &self.features }
+    }
+
     /// Returns the fields, then the named windows, then the features.
     #[must_use]
     pub fn columns(&self) -> &[FlowColumn] {
@@ -161,33 +225,14 @@ impl CompiledFlow {
     /// Returns a text that two windows share exactly if they count alike, whatever their names.
     #[must_use]
     pub fn window_definition(&self, read: &WindowRead) -> String {
-        let key = self.key_names(read).join("+");
-        let mut text = format!("{}({}", read.function.as_str(), read.series_text());
-        if let Some(named) = &read.named {
-            text.extend(named.flow.iter().flat_map(|flow| [" of the flow ", flow]));
-            text.extend(named.has_source_key.then_some([" by ", &key]).into_iter().flatten());
-        }
-        text
+        self.definition_texts().window(read, false)
     }
 
     /// Returns the definition of a window or a feature, with those of all that it reads. The entries
     /// of lists and tables are data, and no part of it.
     #[must_use]
     pub fn column_definition(&self, column: &FlowColumn) -> Option<String> {
-        let feature = match column.source {
-            ColumnSource::Field(_) => return None,
-            ColumnSource::Window(at) => return Some(self.window_definition(self.windows.get(at)?)),
-            ColumnSource::Feature(at) => self.features.features.get(at)?,
-        };
-        let windows = feature.reads.windows.iter().filter_map(|at| self.windows.get(*at));
-        let windows = windows.filter(|read| read.named.is_some());
-        let features =
-            feature.reads.features.iter().filter_map(|at| self.features.features.get(*at));
-        let parts: BTreeSet<String> = windows
-            .map(|read| format!("; {} = {}", read.text, self.window_definition(read)))
-            .chain(features.map(|it| format!("; {FEATURE_PREFIX}{} = {}", it.name, it.text)))
-            .collect();
-        Some(std::iter::once(feature.text.clone()).chain(parts).collect())
+        self.definition_texts().column(column, false)
     }
 
     /// Returns the settings by which a request's values become that of a column.
@@ -226,6 +271,10 @@ impl CompiledFlow {
     pub fn changed_definitions(&self, model: &ModelInterface) -> Vec<(String, String)> {
         let compare = |(name, learnt): (&String, &String)| {
             let column = self.column(name)?;
+            if self.definition_texts().mixed_copy(&self.columns, column, learnt).is_some() {
+                return None;
+            }
+
             let now = self.column_definition(column).unwrap_or_else(|| "a field".to_owned());
             let path = match column.source {
                 ColumnSource::Field(_) => format!("fields.{name}"),

@@ -5,6 +5,7 @@ mod checks;
 mod features;
 mod flags;
 mod levels;
+mod mixed_windows;
 mod models;
 mod snoozes;
 mod windows;
@@ -17,8 +18,10 @@ use verdict_config::definition::{
     Effect, ExperimentDefinition, FlowDefinition, LevelThresholds, RiskModelDefinition,
     RuleDefinition, RuleSetDefinition,
 };
-use verdict_config::{Code, Fault, Faults, ObjectKind, Schema};
-use verdict_rules::{DerivedFacts, Environment, FeatureSet, Phase, WindowCounter, WindowRead};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
+use verdict_rules::{
+    DerivedFacts, Environment, FeatureSet, FlowMoney, Phase, WindowCounter, WindowRead,
+};
 
 use super::sets::{FlowSet, SetUse};
 use super::{
@@ -38,6 +41,16 @@ impl CompiledFlow {
     /// # Errors
     /// Every fault of the flow and of its rule sets, by object.
     pub fn compile(
+        definition: &FlowDefinition,
+        dependencies: &FlowDependencies<'_>,
+    ) -> Result<Self, FlowError> {
+        let extended = mixed_windows::extend_for_models(definition, dependencies);
+        // The faults that a user sees must be those of the flow as it is written.
+        let compiled = extended.and_then(|flow| Self::compile_as_written(&flow, dependencies).ok());
+        compiled.map_or_else(|| Self::compile_as_written(definition, dependencies), Ok)
+    }
+
+    fn compile_as_written(
         definition: &FlowDefinition,
         dependencies: &FlowDependencies<'_>,
     ) -> Result<Self, FlowError> {
@@ -77,6 +90,8 @@ struct Compiler<'a> {
     definition: &'a FlowDefinition,
     dependencies: &'a FlowDependencies<'a>,
     schema: Schema,
+    /// `None` before evaluation version 6, whose windows took amounts as they were.
+    money: Option<Arc<FlowMoney>>,
     derived: DerivedFacts,
     flags: Vec<Arc<str>>,
     faults: Faults,
@@ -102,11 +117,15 @@ struct Compiler<'a> {
 impl<'a> Compiler<'a> {
     fn new(definition: &'a FlowDefinition, dependencies: &'a FlowDependencies<'a>) -> Self {
         let keys = definition.models.keys().map(String::as_str);
+        let evaluation = dependencies.limits.evaluation;
+        let schema = Schema::new(&definition.all_fields()).evaluated_by(evaluation);
+        let money =
+            (evaluation >= EvaluationVersion::V6).then(|| FlowMoney::new(definition, &schema));
         Self {
             definition,
             dependencies,
-            schema: Schema::new(&definition.all_fields())
-                .evaluated_by(dependencies.limits.evaluation),
+            schema,
+            money: money.map(Arc::new),
             derived: DerivedFacts::of_flow(keys, definition.classify.is_some()),
             flags: flag_keys(definition, dependencies.rule_sets, dependencies.experiments),
             faults: Faults::new(),
@@ -257,6 +276,7 @@ impl<'a> Compiler<'a> {
         Environment {
             schema: &self.schema,
             derived: &self.derived,
+            money: self.money.as_ref(),
             windows: self.windows.get(..self.counters.len()).unwrap_or_default(),
             lists: self.dependencies.lists,
             tables: self.dependencies.tables,
@@ -356,6 +376,7 @@ impl<'a> Compiler<'a> {
         snoozes: Snoozes,
     ) -> Result<CompiledFlow, FlowError> {
         self.check_cost();
+        self.mark_keys();
         if !self.faults.is_empty() || !self.objects.is_empty() {
             return Err(self.into_error());
         }
@@ -456,7 +477,7 @@ impl<'a> Compiler<'a> {
             *field = field.as_hashed();
         }
         // Earlier versions took `rescreen: false` for an absent field, and records name their hash.
-        if self.dependencies.limits.evaluation < verdict_config::EvaluationVersion::V6
+        if self.dependencies.limits.evaluation < EvaluationVersion::V6
             && let Some(review) = &mut decides.review
         {
             review.rescreen.take_if(|rescreens| !*rescreens);
@@ -471,6 +492,9 @@ impl<'a> Compiler<'a> {
         // Named windows also depend on the counted flow's types and label.
         for read in self.counters.iter().map(WindowCounter::read) {
             member(&read.series_text(), read.result.as_str().as_bytes());
+            if let Some(money) = &read.money {
+                member("rates", &json(serde_json::to_value(money.currencies().rates())));
+            }
         }
         // The definition has the text of features, but not the entries that they read.
         for feature in self.definition.features.values() {

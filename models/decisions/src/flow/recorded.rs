@@ -80,7 +80,7 @@ impl CompiledFlow {
         read.key(|slot| {
             let (name, field) = self.schema.field(slot)?;
             let value = read_value_as(field, input.get(name)?, Decimals::Rounded).ok()?;
-            Some(self.schema.window_key(slot, value))
+            self.schema.window_key(slot, value)
         })
     }
 

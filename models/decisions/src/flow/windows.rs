@@ -23,7 +23,7 @@ pub struct WindowEvent {
     pub key: Value,
     /// The value of the window's value field; `None` for a count or if the field is absent.
     pub value: Option<Value>,
-    /// The decision's `as_of`, or the time of the label in a window without a delay.
+    /// The time at which the decision counts, or that of the label in a window without a delay.
     pub at: TimestampMs,
 }
 
@@ -80,7 +80,8 @@ impl CompiledFlow {
         if let Some(counter) = self.counters.iter().find(|it| it.read().text == read.text) {
             return counter.fields().map(|(name, _)| name).collect();
         }
-        let slots = std::iter::once(read.key_field).chain(read.value_field);
+        let slots =
+            std::iter::once(read.key_field).chain(read.value_field).chain(read.currency_field());
         slots.filter_map(|slot| Some(self.schema.field(slot)?.0)).collect()
     }
 
@@ -93,11 +94,20 @@ impl CompiledFlow {
         let mut names: Vec<&str> = windows.filter_map(|window| window.value.as_deref()).collect();
         names
             .extend(self.counters_of(&other.flow).flat_map(|it| it.fields().map(|(name, _)| name)));
+        let record = &other.record.0;
+        names.extend(other.currency_field().into_iter().chain(record.amount.as_deref()));
+        let money = serde_json::json!({
+            "amount": record.amount,
+            "currency": record.currency,
+            "reporting_currency": record.reporting_currency,
+            "rates": record.rates,
+        });
+
         let fields = other.fields.iter().filter(|(name, _)| names.contains(&name.as_str()));
         let fields: Map<String, Json> =
             fields.map(|(name, field)| (name.clone(), serde_json::json!(field))).collect();
         let label = self.counted_label(&other.flow).map(|label| &label.label);
-        serde_json::json!({ "flow": other.flow, "label": label, "fields": fields })
+        serde_json::json!({ "flow": other.flow, "label": label, "fields": fields, "record": money })
     }
 
     /// Returns the events that a recorded decision adds to this flow's windows, without those of
@@ -129,7 +139,8 @@ impl CompiledFlow {
         let Some(input) = counts.then(|| record.input().ok()).flatten() else { return Vec::new() };
         let flow = &*open.flow;
         let outcome = Some(open.counted_outcome());
-        let decision = CountedDecision { flow, input: &input, as_of: open.as_of, outcome, label };
+        let decision =
+            CountedDecision { flow, input: &input, as_of: open.counted_at(), outcome, label };
         self.window_events_of(&decision)
     }
 
@@ -186,12 +197,16 @@ impl CompiledFlow {
         at: TimestampMs,
     ) -> impl Iterator<Item = WindowEvent> {
         self.windows.iter().skip(self.counters.len()).filter_map(move |read| {
-            let key_of = |slot| Some(self.schema.window_key(slot, value_of(slot)?));
-            let key = key_of(read.key_field)?;
-            let value = match read.function == WindowFunction::Distinct {
+            let key_of = |slot| self.schema.window_key(slot, value_of(slot)?);
+            let key = read.key(key_of)?;
+            let mut value = match read.function == WindowFunction::Distinct {
                 true => read.value_field.and_then(key_of),
                 false => read.value_field.and_then(&value_of),
             };
+            if let Some(money) = &read.money {
+                let currency = read.currency_field().and_then(&value_of);
+                value = value.map(|amount| money.convert(&amount, currency.as_ref()));
+            }
             let value = read.event_value(value.as_ref()).cloned();
             Some(WindowEvent { read: Arc::clone(read), key, value, at })
         })
@@ -209,7 +224,6 @@ fn named_event(
     let read = Arc::clone(counter.read());
     let at = if read.delay_ms() > 0 { decision.as_of } else { at };
     let is_time = read.function == WindowFunction::FirstSeen;
-    let value =
-        if is_time { Some(Value::Int(at.0)) } else { value.map(|value| counter.kept_value(value)) };
+    let value = if is_time { Some(Value::Int(at.0)) } else { value };
     Some(WindowEvent { read, key, value, at })
 }

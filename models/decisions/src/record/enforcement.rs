@@ -62,4 +62,12 @@ impl OpenRecord {
     pub fn counted_outcome(&self) -> Outcome {
         if self.is_imported() { self.outcome } else { self.live_outcome() }
     }
+
+    /// Returns the time at which the decision counts in windows. A request from the future counts at
+    /// its arrival, but did not before evaluation version 6.
+    #[must_use]
+    pub fn counted_at(&self) -> verdict_config::TimestampMs {
+        let is_limited = self.evaluation >= verdict_config::EvaluationVersion::V6.number();
+        if is_limited { self.as_of.min(self.received_at) } else { self.as_of }
+    }
 }

@@ -200,7 +200,8 @@ impl SlotReader {
     fn convert(&self, slot: &Slot, json: &Json) -> Option<Value> {
         let field = &slot.field;
         let converted = field.unit.and_then(|unit| unit.read(json.as_str()?, field.field_type));
-        if converted.is_some() || (self.has_raw_fields && may_be_raw(field, json)) {
+        let is_blank_key = field.empty.is_some() && field.means_absent(json);
+        if converted.is_some() || is_blank_key || (self.has_raw_fields && may_be_raw(field, json)) {
             return None;
         }
 

@@ -55,6 +55,13 @@ pub(crate) struct DecisionInputs {
 }
 
 impl DecisionInputs {
+    /// Returns the time at which the decision reads its windows and counts in them. A test counts
+    /// nowhere, so it may look ahead.
+    pub fn counted_at(&self) -> TimestampMs {
+        let is_limited = !self.test && self.flow.evaluation >= EvaluationVersion::V6;
+        if is_limited { self.as_of.min(self.received_at) } else { self.as_of }
+    }
+
     /// Returns whether a set holds its place in this decision.
     pub fn uses_set(&self, set: &FlowSet) -> bool {
         self.replacements.set_for(set.place) == set.position
@@ -176,7 +183,7 @@ impl CompiledFlow {
             // journal stores a keyed hash.
             body_sha256: [0; 32],
         });
-        let unit = request.unit.as_deref().map(Arc::from).or_else(|| self.unit_of(&facts));
+        let unit = self.stated_unit(&request).or_else(|| self.unit_of(&facts));
         let as_of = request.as_of.unwrap_or(options.received_at);
         self.drop_undue_answers(&mut facts, as_of);
         let mut context = EvaluationContext::new(unit.as_deref(), &request.input)
@@ -299,13 +306,13 @@ impl CompiledFlow {
         }
         let request = &*self.plain_request(request);
         let input = self.exact_input(request);
-        let value_of =
-            |slot| Some(self.schema.window_key(slot, self.read_slot(request, &input, slot)?));
+        let value_of = |slot| self.schema.window_key(slot, self.read_slot(request, &input, slot)?);
         for read in &self.windows {
             if keys.iter().any(|(known, _)| known.key_field == read.key_field) {
                 continue;
             }
-            keys.extend(read.key(value_of).map(|key| (read, key)));
+            let key = key_of(read.key_fields().iter().copied().map(value_of));
+            keys.extend(key.map(|key| (read, key)));
         }
         // A request also adds under each `source_key`, which later requests read as their key.
         for (window, read) in self.definition.windows.values().zip(&self.windows) {
@@ -320,19 +327,28 @@ impl CompiledFlow {
     }
 
     fn unit_of(&self, facts: &Facts) -> Option<Arc<str>> {
-        Self::unit_text(facts.get(self.unit_slot?)?)
+        self.unit_text(facts.get(self.unit_slot?)?)
+    }
+
+    fn stated_unit(&self, request: &DecideRequest) -> Option<Arc<str>> {
+        let keeps_blank = self.evaluation < EvaluationVersion::V6;
+        request.unit.as_deref().filter(|unit| keeps_blank || !unit.trim().is_empty()).map(Arc::from)
     }
 
     /// Returns the unit of a request and the name of its field, without checking the other fields.
     #[must_use]
     pub fn unit_in(&self, request: &DecideRequest) -> Option<(Arc<str>, &Arc<str>)> {
-        let unit = request.unit.as_deref().map(Arc::from).or_else(|| {
-            Self::unit_text(&self.read_slot(request, &request.input, self.unit_slot?)?)
+        let unit = self.stated_unit(request).or_else(|| {
+            self.unit_text(&self.read_slot(request, &request.input, self.unit_slot?)?)
         });
         Some((unit?, &self.unit_name))
     }
 
-    fn unit_text(value: &Value) -> Option<Arc<str>> {
+    fn unit_text(&self, value: &Value) -> Option<Arc<str>> {
+        if self.schema.is_blank_key(self.unit_slot?, value) {
+            return None;
+        }
+
         match value {
             Value::Text(text) if !text.is_empty() => Some(text.as_ref().into()),
             Value::Int(number) => Some(number.to_string().into()),
@@ -443,9 +459,8 @@ fn window_queries(inputs: &DecisionInputs) -> Vec<WindowQuery> {
     let windows = inputs.flow.windows.iter().enumerate();
     windows
         .filter_map(|(position, read)| {
-            let key = read.key(|slot| {
-                Some(inputs.flow.schema.window_key(slot, inputs.facts.get(slot)?.clone()))
-            })?;
+            let key = read
+                .key(|slot| inputs.flow.schema.window_key(slot, inputs.facts.get(slot)?.clone()))?;
             Some(WindowQuery { read: Arc::clone(read), key, position })
         })
         .collect()

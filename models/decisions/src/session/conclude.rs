@@ -375,7 +375,7 @@ impl Session {
         if self.inputs.test || is_monitoring {
             return Vec::new();
         }
-        let decision = DecisionFacts { as_of: self.inputs.as_of, outcome, label: None };
+        let decision = DecisionFacts { as_of: self.inputs.counted_at(), outcome, label: None };
         self.inputs.flow.own_window_events(&self.inputs.facts, decision, scratch)
     }
 

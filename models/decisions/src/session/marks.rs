@@ -22,7 +22,7 @@ impl Session {
     pub fn find_young_models(&mut self, first_event: &dyn Fn(&str) -> Option<TimestampMs>) {
         let flow = &self.inputs.flow;
         let is_young = |model: &&Arc<FlowModel>| {
-            model.young_until(&flow.name, first_event) > Some(self.inputs.as_of)
+            model.young_until(&flow.name, first_event) > Some(self.inputs.counted_at())
         };
         self.young_models = flow.models.values().filter(is_young).cloned().collect();
     }

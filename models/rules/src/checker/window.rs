@@ -82,7 +82,11 @@ impl Checker<'_, '_> {
         }
         let length = duration::canonical(window_ms);
         let rest: String = arguments.iter().skip(1).map(|node| format!(", {node}")).collect();
+        let money = self.builder.environment.money.filter(|money| {
+            value_field.is_some_and(|(value, _)| money.would_mix(function, &[key_field.0], value))
+        });
         Some(WindowRead {
+            money: money.cloned(),
             function,
             window_ms,
             key_field: key_field.0,

@@ -118,6 +118,17 @@ impl<'a> Evaluator<'a, '_> {
         self.charge(cost::STEP);
         match term {
             Term::Fact(slot, of) => fact_operand(*slot, *of, self.value(*slot)?),
+            Term::Converted(slot, of, money) => {
+                self.charge(cost::DECIMAL);
+                let currency = money.currency_field().and_then(|field| self.facts.get(field));
+                let amount = self.value(*slot)?;
+                match money.convert(amount, currency) {
+                    Value::Int(number) => Ok(Operand::Int(number)),
+                    Value::Decimal(number) => Ok(Operand::Decimal(number)),
+                    Value::Float(number) => Ok(Operand::Float(number)),
+                    _ => fact_operand(*slot, *of, amount),
+                }
+            }
             Term::Constant(constant) => Ok(match constant {
                 Constant::Int(number) => Operand::Int(*number),
                 Constant::Decimal(number) => Operand::Decimal(*number),

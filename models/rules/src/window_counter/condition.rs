@@ -47,6 +47,7 @@ impl WindowCondition {
         }
         let facts = [OUTCOME, LABEL].map(|name| (name.to_owned(), FieldType::Symbol));
         let environment = Environment {
+            money: None,
             schema: context.counted,
             derived: &DerivedFacts::new(facts.into()),
             windows: &[],

@@ -80,6 +80,7 @@ fn every_rule_compiles_and_passes_its_tests() {
     for (name, definition) in &demo.rule_sets {
         let flow = &demo.flows[&definition.flow];
         let environment = Environment {
+            money: None,
             windows: &[],
             schema: &Schema::new(&flow.fields),
             derived: &DerivedFacts::of_flow(

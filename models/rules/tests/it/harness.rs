@@ -89,6 +89,7 @@ impl World {
 
     pub fn environment(&self) -> Environment<'_> {
         Environment {
+            money: None,
             windows: &[],
             schema: &self.schema,
             derived: &self.derived,

@@ -264,6 +264,9 @@ pub(super) fn default_columns(flow: &CompiledFlow, later: &[&str]) -> Vec<String
                 return false;
             }
             ColumnSource::Window(_) => {}
+            ColumnSource::Feature(_) if column.name.ends_with(verdict_decisions::MIXED_SUFFIX) => {
+                return false;
+            }
             ColumnSource::Feature(at) => {
                 slots.extend(
                     flow.features().features.get(at).into_iter().flat_map(|it| &it.reads.fields),

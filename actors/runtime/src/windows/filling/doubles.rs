@@ -93,7 +93,7 @@ impl Filling {
         let mut found = self.find_labels(recording, &backfills, &stored, &record)?;
 
         if let Some(counted) = counted
-            && self.journal.counts_event(record.open.as_of, stored.at)
+            && self.journal.counts_event(record.open.counted_at(), stored.at)
         {
             for backfill in &backfills {
                 let events = backfill.counter.reader.window_events(&record);

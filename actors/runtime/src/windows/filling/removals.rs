@@ -93,6 +93,7 @@ mod tests {
             text: "windows.frauds".to_owned(),
             exact: false,
             named: None,
+            money: None,
             storage: Default::default(),
         };
         let series = journal.series("pay", &read, &Value::Text("card".into()));

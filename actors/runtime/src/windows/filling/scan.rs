@@ -305,8 +305,8 @@ impl<'a> Scan<'a> {
             return self.add_import(place, &stored, &counted);
         }
         let Some((record, is_repeat)) = self.counted_record(&stored)? else { return Ok(()) };
-        if self.journal.counts_event(record.open.as_of, stored.at) {
-            self.check_fields(&stored, &record, record.open.as_of)?;
+        if self.journal.counts_event(record.open.counted_at(), stored.at) {
+            self.check_fields(&stored, &record, record.open.counted_at())?;
 
             if is_repeat && let Some(lost) = self.stands_in_for(id)? {
                 return self.add_stand_in(place, &stored, &record, lost);

@@ -51,7 +51,8 @@ impl Compiler<'_> {
         let is_earlier = self.dependencies.limits.evaluation < EvaluationVersion::V3;
         let known = if is_earlier { self.schema.fields().len() } else { self.columns.len() };
         for (name, interface) in self.dependencies.models {
-            match FlowModel::resolve(interface, &self.columns[..known], &self.features) {
+            let sources = self.learnt_columns(interface, &self.columns[..known]);
+            match FlowModel::resolve(interface, &sources, &self.features) {
                 Ok(model) => {
                     self.models.insert(name.clone(), Arc::new(model));
                 }

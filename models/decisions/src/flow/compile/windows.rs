@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use verdict_config::definition::{FlowDefinition, LabelValue, WindowDefinition, allows_region};
 use verdict_config::{ChangeRejection, Code, Fault, Faults, Schema};
-use verdict_rules::{CounterContext, WindowCounter, WindowRead, WindowStorage};
+use verdict_rules::{CounterContext, FlowMoney, WindowCounter, WindowRead, WindowStorage};
 
 use super::Compiler;
 use crate::dependencies::FlowDependencies;
@@ -68,12 +68,15 @@ impl Compiler<'_> {
             })?,
         };
         self.check_regions(counted)?;
+        let counted_schema = Schema::new(&counted.all_fields()).evaluated_by(limits.evaluation);
+        let counted_money = Arc::new(FlowMoney::new(counted, &counted_schema));
         let context = CounterContext {
+            money: self.money.as_ref().map(|own| [own, &counted_money]),
             schema: &self.schema,
             other_flow,
             in_valkey: self.definition.uses_valkey(),
             units: [self.definition.unit.as_deref(), counted.unit.as_deref()],
-            counted: &Schema::new(&counted.all_fields()).evaluated_by(limits.evaluation),
+            counted: &counted_schema,
             label: counted.label.as_ref().and_then(|label| labels.get(label)).map(Arc::as_ref),
             lists,
             tables,
@@ -107,6 +110,13 @@ impl Compiler<'_> {
             let message = "a count has no value, nor has since_last, so this has no effect";
             self.finding(format!("{path}.value"), message);
         }
+        if counter.mixes_currencies() {
+            let message = "the counted flow has several currencies, and this flow names none to read: \
+                           give the counted flow `record.reporting_currency`, or this one `record.currency`";
+            let refusal = Some(ChangeRejection::new(Code::InvalidValue));
+            let finding = FlowFinding::new(format!("{path}.value"), message);
+            self.findings.push(FlowFinding { refusal, ..finding });
+        }
         if let Some(label) = counter.label()
             && self.definition.named_queue().is_none()
             && label.outcomes.iter().all(|rule| rule.means == LabelValue::Positive)
@@ -118,6 +128,15 @@ impl Compiler<'_> {
                 label.label
             );
             self.finding(format!("{path}.where"), message);
+        }
+    }
+
+    /// Makes a blank text absent in the unit and in the keys of all windows.
+    pub(super) fn mark_keys(&mut self) {
+        let unit = self.definition.unit.as_deref().and_then(|name| self.schema.slot(name));
+        let keys = self.windows.iter().flat_map(|read| read.key_fields()).copied();
+        for slot in keys.chain(unit) {
+            self.schema.mark_key(slot);
         }
     }
 

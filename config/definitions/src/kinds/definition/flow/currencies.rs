@@ -1,12 +1,13 @@
-//! The currencies of a flow's money, and their conversion for reports.
+//! The currencies of a flow's money, and their conversion for reports and windows.
 //!
-//! Records keep the amounts of their requests. So a new table of rates also applies to the past.
+//! Records keep the amounts of their requests. So reports also apply a new table of rates to the past.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
 use super::FlowDefinition;
+use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault};
 
@@ -40,6 +41,12 @@ pub struct Currencies {
 }
 
 impl Currencies {
+    /// Returns the value of one unit of each currency in the reporting currency.
+    #[must_use]
+    pub const fn rates(&self) -> &BTreeMap<String, f64> {
+        &self.rates
+    }
+
     /// Returns the currency of a payment. `code` is the [`currency_code`] of its field, or empty.
     #[must_use]
     pub fn original<'a>(&'a self, code: &'a str) -> &'a str {
@@ -58,6 +65,17 @@ impl Currencies {
             Some(rate) => Money { amount: amount * rate, currency: reporting, lacks_rate: false },
             None => Money { amount, currency, lacks_rate: true },
         }
+    }
+
+    /// Returns how this flow's requests read the money of another flow: by that flow's rates. It is
+    /// `None` if neither the requests nor that flow name a currency to read.
+    #[must_use]
+    pub fn with_rates_of(&self, counted: &Self) -> Option<Self> {
+        let fixed = match self.field {
+            Some(_) => None,
+            None => Some(self.fixed.as_ref().or(counted.reporting.as_ref())?.clone()),
+        };
+        Some(Self { field: self.field.clone(), fixed, ..counted.clone() })
     }
 }
 
@@ -86,7 +104,17 @@ impl FlowDefinition {
         self.fields.get(name).is_some_and(|field| !field.is_sensitive()).then_some(name)
     }
 
-    /// Returns the conversion of the flow's money for reports.
+    /// Returns the fields that are in the currency of the request: its amount, and those with `unit: money`.
+    pub fn money_fields(&self) -> impl Iterator<Item = &str> {
+        let amount = self.record.0.amount.as_deref().unwrap_or("amount");
+        let found = self.fields.iter().filter(move |(name, field)| {
+            field.field_type.is_number()
+                && (*name == amount || field.unit == Some(NumberUnit::Money))
+        });
+        found.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the conversion of the flow's money.
     #[must_use]
     pub fn currencies(&self) -> Currencies {
         let record = &self.record.0;

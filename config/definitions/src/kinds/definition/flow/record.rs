@@ -51,7 +51,7 @@ pub struct RecordOptions {
     /// The currency of that money, such as `EUR`, or the field that has it; the field `currency` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,
-    /// The currency into which reports convert money, such as `EUR`. Without it they keep currencies apart.
+    /// The currency into which reports and windows convert money, such as `EUR`. Without it they keep currencies apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reporting_currency: Option<String>,
     /// The value of one unit of each other currency in the reporting currency, such as `USD: 0.92`.

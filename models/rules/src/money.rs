@@ -1,0 +1,137 @@
+//! The money of a flow: its fields, its currency and its exchange rates.
+//!
+//! A window over money never adds two currencies. An amount with a rate counts in the reporting
+//! currency. Every other amount counts under a key that also holds its currency.
+
+use std::borrow::Cow;
+use std::hash::{Hash, Hasher};
+
+use rust_decimal::Decimal;
+use verdict_config::definition::{Currencies, FlowDefinition, currency_code};
+use verdict_config::{Schema, Value};
+
+use crate::window::key_part;
+use crate::{Slot, WindowFunction};
+
+/// The end of the name of a window or a feature that adds amounts as they are. A flow has these only
+/// for models that learnt from such values.
+pub const MIXED_SUFFIX: &str = "__mixed";
+
+/// The money of a flow's requests.
+#[derive(Debug, PartialEq)]
+pub struct FlowMoney {
+    amounts: Vec<Slot>,
+    currency: Option<Slot>,
+    currencies: Currencies,
+}
+
+// A valid flow has only finite rates.
+impl Eq for FlowMoney {}
+
+impl Hash for FlowMoney {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.currencies.reporting.hash(state);
+    }
+}
+
+impl FlowMoney {
+    /// Finds the money of a flow in its schema.
+    #[must_use]
+    pub fn new(flow: &FlowDefinition, schema: &Schema) -> Self {
+        Self {
+            amounts: flow.money_fields().filter_map(|name| schema.slot(name)).collect(),
+            currency: flow.currency_field().and_then(|name| schema.slot(name)),
+            currencies: flow.currencies(),
+        }
+    }
+
+    /// Returns the money by which this flow reads a window that counts another flow.
+    pub(crate) fn with_rates_of(&self, counted: &Self) -> Option<Self> {
+        let currencies = self.currencies.with_rates_of(&counted.currencies)?;
+        Some(Self { amounts: self.amounts.clone(), currency: self.currency, currencies })
+    }
+
+    /// Returns the field with the currency of a request.
+    #[must_use]
+    pub const fn currency_field(&self) -> Option<Slot> {
+        self.currency
+    }
+
+    /// Returns the currencies and their rates.
+    #[must_use]
+    pub const fn currencies(&self) -> &Currencies {
+        &self.currencies
+    }
+
+    /// Returns whether a field is converted into a reporting currency.
+    pub(crate) fn converts(&self, slot: Slot) -> bool {
+        self.currencies.reporting.is_some() && self.amounts.contains(&slot)
+    }
+
+    /// Returns whether a window of this flow would mix currencies if it took amounts as they are.
+    pub(crate) fn would_mix(&self, function: WindowFunction, key: &[Slot], value: Slot) -> bool {
+        function != WindowFunction::Distinct
+            && self.amounts.contains(&value)
+            && self.currency.is_some_and(|currency| !key.contains(&currency))
+    }
+
+    /// Returns the end of the text of a series. It lacks the rates, so a new rate keeps the counts.
+    pub(crate) fn series_suffix(&self) -> [&str; 2] {
+        self.currencies.reporting.as_deref().map_or([" by ", "currency"], |code| [" in ", code])
+    }
+
+    /// Returns the key of a request's series, given the value of its currency field.
+    #[must_use]
+    pub fn key(&self, key: Value, currency: Option<&Value>) -> Value {
+        let code = code_of(currency);
+        let money = self.currencies.convert(1.0, &code);
+        let is_apart = match self.currencies.reporting {
+            Some(_) => money.lacks_rate,
+            None => !money.currency.is_empty(),
+        };
+        if !is_apart {
+            return key;
+        }
+
+        let mut parts = match key {
+            Value::Set(parts) => parts.into_vec(),
+            single => {
+                let text = key_part(single.clone());
+                vec![text.unwrap_or_else(|| single.to_json().to_string().into())]
+            }
+        };
+        parts.push(money.currency.into());
+        Value::Set(parts.into())
+    }
+
+    /// Converts an amount into the reporting currency. It keeps its type, so an int is rounded.
+    /// Without a rate it stays as it is.
+    #[must_use]
+    pub fn convert(&self, amount: &Value, currency: Option<&Value>) -> Value {
+        let rate = self.currencies.convert(1.0, &code_of(currency)).amount;
+        if rate == 1.0 {
+            return amount.clone();
+        }
+
+        match amount {
+            Value::Decimal(number) => {
+                let rate = Decimal::try_from(rate).unwrap_or_default();
+                Value::Decimal(number.saturating_mul(rate).normalize())
+            }
+            Value::Int(number) => Value::Int((*number as f64 * rate).round() as i64),
+            Value::Float(number) => Value::Float((number * rate).clamp(f64::MIN, f64::MAX)),
+            other => other.clone(),
+        }
+    }
+}
+
+/// Returns the code in the value of a currency field. A usual one needs no copy.
+fn code_of(currency: Option<&Value>) -> Cow<'_, str> {
+    let is_usual =
+        |text: &str| text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_uppercase());
+    match currency {
+        None => Cow::Borrowed(""),
+        Some(Value::Text(text)) if is_usual(text) => Cow::Borrowed(&**text),
+        Some(other) => Cow::Owned(currency_code(&other.to_json())),
+    }
+}
