@@ -99,6 +99,7 @@ pub(crate) struct SharedCore {
     pub trips: tokio::sync::watch::Sender<u64>,
     pub rules: Pool<Scratch>,
     pub inference: Inference,
+    pub running: crate::windows::running::RunningDecisions,
     pub exact: Arc<crate::windows::exact::ExactWindows>,
     pub tallies: Tallies,
     pub wanted_reviews: WantedReviews,

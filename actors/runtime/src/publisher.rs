@@ -306,8 +306,7 @@ impl Publisher {
         before: &ServingState,
         status: &PublisherStatus,
     ) {
-        let mut windows = state.flows.values().flat_map(|served| served.flow.windows());
-        if !windows.any(|read| read.exact) {
+        if !state.flows.values().any(|served| served.flow.has_exact_window()) {
             return;
         }
 

@@ -15,8 +15,8 @@ use verdict_decisions::{
 use verdict_experiments::event::Event;
 use verdict_journal::flows::NewFlow;
 use verdict_journal::{
-    AppendOptions, Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord,
-    NewWindowEvent, RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
+    AppendOptions, Appended, DecisionId, EventReservation, Journal, JournalError, KeyWindows,
+    NewRecord, NewWindowEvent, RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
 };
 use verdict_rules::WindowRead;
 use verdict_windows::Query;
@@ -26,6 +26,7 @@ pub(crate) use events::{UnitEvents, exposure_events};
 pub use response::DecisionResponse;
 
 use crate::error::RuntimeError;
+use crate::windows::running::{NodeReservation, ReadStep};
 
 /// The decision path's access to the journal. Clones share it.
 #[derive(Clone)]
@@ -68,6 +69,8 @@ pub(crate) struct RecordOrigin {
     pub request: Option<RequestGuard>,
     /// Series that were read for the request.
     pub series: ReadSeries,
+    /// Its events that other decisions of this node already count.
+    pub on_node: Option<NodeReservation>,
     /// Tickets of the request's exact windows.
     pub tickets: Option<crate::windows::exact::Tickets>,
     /// Its reservations in Valkey.
@@ -202,18 +205,22 @@ impl Recording {
             .collect()
     }
 
-    /// Returns the values of a session's windows, and the series read.
-    pub(crate) fn read_windows(&self, session: &Session) -> ReadWindows {
-        let series = self.series_of_session(session);
+    /// Returns the values of a session's windows in their series.
+    pub(crate) fn read_windows(
+        &self,
+        session: &Session,
+        series: ReadSeries,
+        step: &ReadStep<'_>,
+    ) -> ReadWindows {
         let (mut complete, mut may_be_evicted) = (true, false);
-        let read = |(read, series): &(Arc<WindowRead>, SeriesId)| {
+        let read = |(window, (read, series)): (&WindowQuery, &(Arc<WindowRead>, SeriesId))| {
             let query = Query::of(series.name(), read, session.as_of())?;
-            let reading = self.journal.windows().read(query);
+            let reading = step.read(&self.journal, query, session.counting(window));
             complete &= reading.complete;
             may_be_evicted |= !reading.complete && self.journal.windows().may_be_evicted(query);
             reading.value.ok()
         };
-        let values = series.iter().map(read).collect();
+        let values = session.window_queries().iter().zip(&series).map(read).collect();
         ReadWindows { values, series, complete, may_be_evicted }
     }
 
@@ -236,7 +243,7 @@ impl Recording {
         options: RecordOptions<'_>,
     ) -> Result<Appended, RuntimeError> {
         let RecordOptions { took_us, stale, served, unit_events } = options;
-        let RecordOrigin { request, series, tickets, reserved } = origin;
+        let RecordOrigin { request, series, on_node, tickets, reserved } = origin;
         let lease = served.lease.get();
         decided.seal_record(took_us, stale).map_err(record_error)?;
         let open = match lease {
@@ -271,8 +278,12 @@ impl Recording {
             sensitive: sensitive.as_deref(),
             window_events: &events,
         };
-        let options = AppendOptions { unit_events, window_ids: &served.window_ids };
+        let reservation = on_node.as_ref().map(|on_node| on_node as &dyn EventReservation);
+        let options = AppendOptions { unit_events, window_ids: &served.window_ids, reservation };
         let appended = self.journal.append_with(record, options)?;
+        if let Some(on_node) = on_node {
+            on_node.forget();
+        }
         if let Some(mut reserved) = reserved {
             reserved.keys.retain(|key| events.iter().all(|it| Key::of(it.series.name()) != *key));
         }

@@ -297,6 +297,7 @@ impl Runtime {
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),
+            running: Default::default(),
             exact,
             options: CoreOptions {
                 node_id: options.node_id,

@@ -63,13 +63,13 @@ async fn a_panic_in_a_rule_costs_one_request_a_coded_error_and_a_counted_restart
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failed_decisions_and_tests_leave_nothing_in_an_exact_window() {
+async fn failed_decisions_and_tests_leave_nothing_in_a_window() {
     let folder = tempfile::tempdir().unwrap();
     let log = MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now);
     let options = RuntimeOptions::new(folder.path(), Arc::new(log));
     let (handle, _) = Runtime::start(options).await.unwrap();
     let flow = json!({"flow": "pay", "fields": {"card": {"type": "int"}}, "rules": ["limits"]});
-    let when = "window_count(\"1h\", card, exact) >= 3";
+    let when = "window_count(\"1h\", card) >= 3";
     let rule = json!({"id": "tries", "when": when, "then": {"outcome": "decline", "reason": "R"}});
     let rules = json!({"rule_set": "limits", "flow": "pay", "rules": [rule]});
     let changes =

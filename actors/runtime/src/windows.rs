@@ -7,4 +7,5 @@ pub(crate) mod labels;
 pub mod peers;
 pub mod readings;
 pub(crate) mod reserved;
+pub(crate) mod running;
 pub(crate) mod valkey;

@@ -9,6 +9,7 @@ mod classes;
 pub(crate) mod columns;
 mod compatibility;
 mod compile;
+mod counting;
 mod crosswalk;
 mod ensembles;
 mod hierarchy;
@@ -42,6 +43,7 @@ pub(crate) use arms::{FlowArm, FlowExperiment, Replacements};
 pub use columns::{ColumnSource, FlowColumn};
 pub use compatibility::IncompatibleModel;
 pub(crate) use compatibility::{Incompatibility, class_incompatibility, risk_incompatibility};
+pub use counting::Counting;
 pub(crate) use hierarchy::Hierarchy;
 pub use models::FlowModel;
 pub use models::cell;
@@ -80,6 +82,8 @@ pub struct CompiledFlow {
     pub(crate) windows: Vec<Arc<WindowRead>>,
     /// The named windows, in the order of `windows`.
     pub(crate) counters: Vec<WindowCounter>,
+    /// In the order of `windows`.
+    counting: Vec<Counting>,
     pub(crate) counted_flows: Vec<Arc<str>>,
     pub(crate) features: FeatureSet,
     /// The `when` of the sources, by their names.

@@ -28,6 +28,7 @@ pub mod testing;
 pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
+pub use flow::Counting;
 pub use flow::{
     ColumnSource, CompiledFlow, CountedDecision, FlowColumn, FlowError, FlowFinding,
     IncompatibleModel,
@@ -39,8 +40,8 @@ pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::sources;
 pub use session::{
     BeginOptions, BriefDecision, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall,
-    PendingReasons, REPORTED_MAX, ReasonCall, RuleResults, RulesError, SerializedDecision, Session,
-    Snooze, WindowEvent, WindowQuery,
+    PendingReasons, REPORTED_MAX, ReasonCall, ReservedEvents, RuleResults, RulesError,
+    SerializedDecision, Session, Snooze, WindowEvent, WindowQuery,
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

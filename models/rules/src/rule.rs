@@ -248,7 +248,7 @@ pub struct WindowRead {
     pub result: FieldType,
     /// Canonical text in rules: `window_sum("24h", card_id, amount)` or `windows.NAME`.
     pub text: String,
-    /// Whether the key's home node reads and adds in one step.
+    /// Whether its author wrote `exact`. The flow also makes other windows exact.
     pub exact: bool,
     /// The additional data of a window that the flow names; `None` for a call.
     pub named: Option<Arc<NamedWindow>>,

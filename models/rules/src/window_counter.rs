@@ -134,7 +134,7 @@ impl WindowCounter {
             value_field: value.filter(|_| context.other_flow.is_none()),
             result: window_result(function, value_type),
             text: format!("{WINDOW_PREFIX}{name}"),
-            exact: definition.exact,
+            exact: definition.exact == Some(true),
             named: Some(Arc::new(named)),
             storage: crate::rule::WindowStorage { in_valkey: context.in_valkey, unit_position },
         };
@@ -431,7 +431,7 @@ impl<'a> Check<'a> {
         } else {
             return;
         };
-        if definition.exact {
+        if definition.exact == Some(true) {
             let message = format!(
                 "an exact window reads and adds in one step before the rules run, but this one \
                  {obstacle}: remove exact"

@@ -7,8 +7,9 @@ use std::time::Instant;
 use futures::future::join_all;
 use verdict_config::Value;
 use verdict_decisions::record::StoredValue;
-use verdict_decisions::{Session, WindowEvent, WindowQuery};
+use verdict_decisions::{Counting, Session, WindowEvent};
 use verdict_journal::slot_of_key;
+use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 use verdict_windows::{EventValue, Query};
 
@@ -17,13 +18,34 @@ use super::windows::Read;
 use crate::core::RuntimeCore;
 use crate::recording::RecordOrigin;
 use crate::windows::causes::Cause;
-use crate::windows::exact::{Addition, ExactRead, ExactValues, Reservation, Tickets};
+use crate::windows::exact::{Addition, ExactRead, ExactValue, ExactValues, Reservation, Tickets};
 
-/// The reads for each home, each with the index of its query. `None` has those without a home.
-type ReadsByHome = BTreeMap<Option<u64>, (Vec<usize>, Vec<ExactRead>)>;
+/// The reads for one home.
+#[derive(Default)]
+struct HomeReads {
+    /// The index of each read among the session's queries.
+    queries: Vec<usize>,
+    reads: Vec<ExactRead>,
+}
+
+/// A value from a home, with the report of that home.
+struct HomeValue {
+    found: ExactValue,
+    is_partial: bool,
+    lag_ms: u64,
+}
+
+impl HomeValue {
+    /// Orders the values from the two homes of a slot that moves. If both are exact, they may have
+    /// seen parallel requests in different orders, and the larger value keeps a limit.
+    fn rank(&self) -> (bool, Option<f64>) {
+        let value = self.found.value.as_ref().map(Value::from);
+        (self.found.is_exact, value.as_ref().and_then(Value::as_f64))
+    }
+}
 
 impl Decision<'_> {
-    /// Replaces the exchanged values of a session's exact windows by those of their homes, and
+    /// Replaces this node's values of a session's exact windows by those of their homes, and
     /// reserves the decision's events there. `origin` has the series that the session has read.
     pub(super) async fn read_homes(
         &mut self,
@@ -31,43 +53,26 @@ impl Decision<'_> {
         origin: &mut RecordOrigin,
         read: &mut Read,
     ) {
-        let (core, started, as_of) = (self.core, Instant::now(), session.as_of());
-        // Rules and journal keep half of the time that is left.
-        let half = self.timing.deadline.saturating_duration_since(started) / 2;
-        let deadline = started + core.exact.timeout.min(half);
-        let (flow, is_present) = (self.served.flow.name(), as_of == self.timing.received_at);
-        let request = self.shared_request;
-        let asking =
-            self.plan_reads(session, origin).into_iter().map(|(home, (queries, reads))| {
-                let flow = flow.to_string();
-                let reservation = Reservation { flow, as_of, is_present, reads, request };
-                async move {
-                    let values = match home {
-                        None => None,
-                        Some(home) if home == u64::from(core.options.node_id) => {
-                            Some(core.reserve_exact(home, &reservation))
-                        }
-                        Some(home) => core.exact.send(home, reservation, deadline).await,
-                    };
-                    (queries, values)
-                }
-            });
+        let by_home = self.plan_reads(session, origin);
+        let mut by_query = self.ask_homes(session, by_home).await;
+
         let mut result = "exact";
-        for (queries, found) in join_all(asking).await {
-            let Some(found) = found.filter(|found| found.values.len() == queries.len()) else {
+        for (index, query) in session.window_queries().iter().enumerate() {
+            if session.counting(query) != Counting::Exact {
+                continue;
+            }
+            let Some(HomeValue { found, is_partial, lag_ms }) = by_query.remove(&index) else {
                 result = "no_response";
                 continue;
             };
-            let ExactValues { values, is_exact, is_partial, lag_ms } = found;
-            // The values of a home that lacks a confirmation still beat the exchanged ones.
-            for (query, value) in queries.into_iter().zip(values) {
-                read.values[query] = value.as_ref().map(Value::from);
-                if let Some(reading) = self.readings.get_mut(query) {
-                    reading.value = value;
-                }
+
+            // The value of a home that lacks a confirmation still beats this node's.
+            read.values[index] = found.value.as_ref().map(Value::from);
+            if let Some(reading) = self.readings.get_mut(index) {
+                reading.value = found.value;
             }
             self.add_report(session, read, lag_ms, is_partial);
-            if !is_exact && result == "exact" {
+            if !found.is_exact && result == "exact" {
                 result = "unconfirmed";
             }
         }
@@ -75,36 +80,80 @@ impl Decision<'_> {
         read.causes.add_if(Cause::Inexact, result != "exact");
     }
 
+    /// Asks all homes at once. Returns the best value by the index of its query.
+    async fn ask_homes(
+        &self,
+        session: &Session,
+        by_home: BTreeMap<u64, HomeReads>,
+    ) -> BTreeMap<usize, HomeValue> {
+        let core = self.core;
+        let started = Instant::now();
+        // Rules and journal keep half of the time that is left.
+        let deadline = started + self.timing.deadline.saturating_duration_since(started) / 2;
+        let as_of = session.as_of();
+        let sent_at = (as_of == self.timing.received_at).then(verdict_supervision::clock::now);
+
+        let mut asking = Vec::with_capacity(by_home.len());
+        for (home, HomeReads { queries, reads }) in by_home {
+            let flow = self.served.flow.name().to_string();
+            let request = self.shared_request;
+            let reservation = Reservation { flow, as_of, sent_at, reads, request };
+            asking.push(async move {
+                if home == u64::from(core.options.node_id) {
+                    return (queries, Some(core.reserve_exact(home, &reservation)));
+                }
+                (queries, core.exact.send(home, reservation, deadline).await)
+            });
+        }
+
+        let mut by_query: BTreeMap<usize, HomeValue> = BTreeMap::new();
+        for (queries, response) in join_all(asking).await {
+            let Some(ExactValues { values, is_partial, lag_ms }) = response else { continue };
+            for (index, found) in queries.into_iter().zip(values) {
+                let new = HomeValue { found, is_partial, lag_ms };
+                if by_query.get(&index).is_none_or(|known| known.rank() < new.rank()) {
+                    by_query.insert(index, new);
+                }
+            }
+        }
+        by_query
+    }
+
     /// Opens the tickets of a session, and groups its exact windows by home.
-    fn plan_reads(&self, session: &Session, origin: &mut RecordOrigin) -> ReadsByHome {
+    fn plan_reads(&self, session: &Session, origin: &mut RecordOrigin) -> BTreeMap<u64, HomeReads> {
         let (exact, journal) = (&self.core.exact, &self.core.recording.journal);
-        let counts = session.as_of() <= journal.latest_event_time();
-        let events = if counts { session.exact_events() } else { Vec::new() };
+        let events = session.reserved_events().compute();
         let value_of = |WindowEvent { read, value, .. }: &WindowEvent| {
             let value = journal.window_value(read, value.as_ref()?)?;
             EventValue::of(WindowMeasure::of(read.function), &value)
         };
         let tickets = origin.tickets.get_or_insert_with(|| Tickets::new(Arc::clone(exact)));
-        let mut by_home = ReadsByHome::new();
+
+        let mut by_home: BTreeMap<u64, HomeReads> = BTreeMap::new();
         let queries = session.window_queries().iter().zip(&origin.series).enumerate();
-        for (index, (WindowQuery { read, key, .. }, (_, series))) in queries {
-            let Some(span) = read.span().filter(|_| read.exact) else {
+        for (index, (query, (read, series))) in queries {
+            let Some(span) = read.span().filter(|_| session.counting(query) == Counting::Exact)
+            else {
                 continue;
             };
-            let (slot, series) = (slot_of_key(key), series.name());
-            let event = events.iter().find(|event| Arc::ptr_eq(&event.read, read));
-            let (home, addition) = match event {
-                None => (exact.home_of(slot), None),
+            let (slot, series) = (slot_of_key(&query.key), series.name());
+            let (homes, addition) = match events.iter().find(|event| Arc::ptr_eq(&event.read, read))
+            {
+                None => (exact.homes_of(slot), None),
                 Some(event) => {
                     let opened = tickets.open(&mut exact.router.lock(), slot, series);
-                    let add = |(home, ticket)| (home, Addition { ticket, value: value_of(event) });
-                    opened.map(add).unzip()
+                    let Some((homes, ticket)) = opened else { continue };
+                    (homes, Some(Addition { ticket, value: value_of(event) }))
                 }
             };
+
             let (function, result) = (read.function, read.result);
-            let (indices, reads) = by_home.entry(home).or_default();
-            indices.push(index);
-            reads.push(ExactRead { slot, series, span, function, result, addition });
+            let exact_read = ExactRead { slot, series, span, function, result, addition };
+            for home in homes {
+                let planned = by_home.entry(home).or_default();
+                planned.queries.push(index);
+                planned.reads.push(exact_read.clone());
+            }
         }
         by_home
     }
@@ -114,19 +163,22 @@ impl RuntimeCore {
     /// Handles the reservation of a member, which may be this node.
     pub(crate) fn reserve_exact(&self, from: u64, reservation: &Reservation) -> ExactValues {
         let (state, store) = (self.serving.state(), self.recording.journal.windows());
+        // A home counts for a flow that it does not serve yet. The origin's report then stands alone.
         let served = state.flows.get(reservation.flow.as_str());
         let horizon =
             served.and_then(|it| self.window_peers.horizon(&state, &it.flow, reservation.as_of));
         let lacks_past = served.is_some_and(|served| {
-            self.filling.lacks_past(&state, served, reservation.as_of, |read| read.exact)
+            self.filling.lacks_past(&state, served, reservation.as_of, |window| {
+                served.flow.counting_of(window) == Counting::Exact && may_read(reservation, window)
+            })
         });
-        let mut found =
-            self.exact.read_and_add(store, from, reservation, verdict_supervision::clock::now());
+
+        let mut found = self.exact.read_and_add(store, from, reservation);
         self.leave_out_recorded_attempt(reservation, &mut found);
+
         let (lag_ms, is_partial) = horizon.map_or((0, false), |it| self.window_peers.judge(it));
         found.lag_ms = lag_ms;
         found.is_partial |= is_partial || lacks_past;
-        found.is_exact &= served.is_some();
         found
     }
 
@@ -134,19 +186,25 @@ impl RuntimeCore {
     /// deciding node has not.
     fn leave_out_recorded_attempt(&self, reservation: &Reservation, found: &mut ExactValues) {
         let as_of = reservation.as_of;
-        let chosen = (!reservation.is_present).then_some(as_of);
+        let chosen = reservation.sent_at.is_none().then_some(as_of);
         let first = reservation.request.and_then(|request| self.first_attempt(request, chosen));
         let Some(first) = first else { return };
-        for (read, value) in reservation.reads.iter().zip(&mut found.values) {
+        for (read, found) in reservation.reads.iter().zip(&mut found.values) {
             let ExactRead { series, span, function, result, .. } = *read;
             if let Some(reading) = first.reading(series, function) {
-                value.clone_from(reading);
+                found.value.clone_from(reading);
             } else if let Some(addition) = &read.addition {
                 let added = addition.value.as_ref().and_then(EventValue::value);
                 let query = Query { series, span, function, result, as_of };
-                *value = first.subtract(query, added.as_ref()).as_ref().map(StoredValue::from);
+                found.value = first.subtract(query, added.as_ref()).as_ref().map(StoredValue::from);
                 found.is_exact = false;
             }
         }
     }
+}
+
+/// Returns whether a reservation may read a window. The name of a series does not show its window.
+fn may_read(reservation: &Reservation, window: &WindowRead) -> bool {
+    let mut reads = reservation.reads.iter();
+    reads.any(|read| read.function == window.function && Some(read.span) == window.span())
 }

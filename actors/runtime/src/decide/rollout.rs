@@ -21,7 +21,7 @@ use verdict_compiler::rollouts::health::{Admission, Fallback};
 use verdict_compiler::{Overlay, ServedRollout};
 use verdict_config::flags::{EvaluationContext, RolloutArm};
 use verdict_decisions::decision::{CHALLENGER_PREFIX, Exposure, ExposureKind};
-use verdict_decisions::{DecideRequest, Session};
+use verdict_decisions::{DecideRequest, Features, Session};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, RequestGuard, RolloutSample, SampleMarks};
 
@@ -31,6 +31,7 @@ use crate::error::RuntimeError;
 use crate::observation::ObservedArm;
 use crate::recording::{DecisionResponse, RecordOrigin};
 use crate::rollouts::shadow_queue::ShadowRun;
+use crate::windows::causes::Causes;
 
 type DecisionResult = Result<DecisionResponse, RuntimeError>;
 
@@ -195,6 +196,7 @@ impl<'a> RolloutRequest<'a> {
         let origin = Some(&mut self.origin);
         let session =
             begin(&mut challenger, self.id, request.clone(), self.exposure.clone(), origin).await;
+        let first_read = session.as_ref().ok().map(Session::features);
         let first = challenger.attempt(session).await;
         pending.set_result(&first);
         if !first.result.error {
@@ -208,7 +210,7 @@ impl<'a> RolloutRequest<'a> {
             let origin = std::mem::take(&mut self.origin);
             return challenger.respond(self.id, decided, features, origin).await;
         }
-        let second = self.attempt_own(request).await;
+        let second = self.attempt_again(request, first_read, challenger.window_causes).await;
         pending.sample.take_if(|_| second.is_rejected());
         pending.set_response(&second);
         if pending.sample.is_some() {
@@ -256,7 +258,7 @@ impl<'a> RolloutRequest<'a> {
         let own = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
         self.own.require_windows()?;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
-            session.share_windows(own);
+            session.share_windows(&own.features());
         }
         // An input that the champion rejects is the client's fault.
         let is_valid = own.is_ok() || (rollout.is_promoted() && session.is_some());
@@ -319,6 +321,26 @@ impl<'a> RolloutRequest<'a> {
     async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
         let origin = Some(&mut self.origin);
         let session = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+        self.own.attempt(session).await
+    }
+
+    /// Decides with the champion after the challenger has failed. The request keeps the window values
+    /// of its first read, and so its place under a limit, unless the reads have different marks.
+    async fn attempt_again(
+        &mut self,
+        request: DecideRequest,
+        first_read: Option<Features>,
+        first_causes: Causes,
+    ) -> Attempt {
+        let origin = Some(&mut self.origin);
+        let mut session =
+            begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+
+        if let (Ok(session), Some(first_read)) = (&mut session, first_read)
+            && self.own.window_causes == first_causes
+        {
+            session.share_windows(&first_read);
+        }
         self.own.attempt(session).await
     }
 

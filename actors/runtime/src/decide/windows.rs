@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use verdict_config::Value;
-use verdict_decisions::Session;
+use verdict_decisions::{Counting, Session};
 use verdict_journal::DecisionId;
 use verdict_rules::Scratch;
 
@@ -62,10 +62,11 @@ impl Decision<'_> {
         if reads_valkey {
             Box::pin(self.read_valkey(id, session, origin, &mut read)).await;
         } else {
-            let series = self.read_memory(session, &mut read);
+            let mut origin = origin;
+            let series = self.read_memory(id, session, origin.as_deref_mut(), &mut read);
             if let Some(origin) = origin {
                 origin.series = series;
-                let has_exact = session.window_queries().iter().any(|query| query.read.exact);
+                let has_exact = self.needs_homes(session);
                 if has_exact && read.has_first_values {
                     read.causes.add(Cause::Inexact);
                 } else if has_exact {
@@ -114,8 +115,34 @@ impl Decision<'_> {
         Read { horizon, before, values: Vec::new(), lag_ms: 0, causes, has_first_values: false }
     }
 
-    fn read_memory(&mut self, session: &Session, read: &mut Read) -> ReadSeries {
-        let mut found = self.core.recording.read_windows(session);
+    fn needs_homes(&self, session: &Session) -> bool {
+        let mut queries = session.window_queries().iter();
+        self.core.exact.has_peers()
+            && queries.any(|query| session.counting(query) == Counting::Exact)
+    }
+
+    /// Reads this node's counts. With an `origin`, it reserves the decision's events in the same step.
+    fn read_memory(
+        &mut self,
+        id: DecisionId,
+        session: &Session,
+        origin: Option<&mut RecordOrigin>,
+        read: &mut Read,
+    ) -> ReadSeries {
+        let core = self.core;
+        let series = core.recording.series_of_session(session);
+        let present = Some(session.as_of()).filter(|as_of| *as_of == self.timing.received_at);
+
+        let step = core.running.begin_step(id, present);
+        let mut found = core.recording.read_windows(session, series, &step);
+        match origin.filter(|origin| is_first_record(origin)) {
+            Some(origin) => {
+                let names = found.series.iter().map(|(_, series)| series.name());
+                step.reserve(session, names, &mut origin.on_node);
+            }
+            None => drop(step),
+        }
+
         self.leave_out_first_attempt(session, &mut found, read);
 
         read.values = found.values;

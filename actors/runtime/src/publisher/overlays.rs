@@ -84,7 +84,7 @@ impl Publisher {
             let warmed = self.inference.warm(hash);
             warmed.map_err(|error| format!("model {hash} cannot be loaded: {error}"))?;
         }
-        if served.flow.windows().iter().any(|read| read.exact) {
+        if served.flow.has_exact_window() {
             self.exact.activate(|| false);
         }
         // No revision of the history has this flow, so only the journal can replay its decisions.

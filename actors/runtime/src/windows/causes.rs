@@ -40,7 +40,7 @@ const PARTIAL: [(Cause, &str); 8] = [
 ];
 
 /// A set of causes.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Causes(u16);
 
 /// What a decision and its record report about their windows.

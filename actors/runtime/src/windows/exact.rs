@@ -242,9 +242,9 @@ impl ExactWindows {
         (slots.count(), slots.intersection(exact).count())
     }
 
-    /// Returns the home that this node uses for a slot.
-    pub fn home_of(&self, slot: Slot) -> Option<u64> {
-        self.router.lock().homes(slot).next()
+    /// Returns the homes that this node uses for a slot.
+    pub(crate) fn homes_of(&self, slot: Slot) -> tickets::Homes {
+        self.router.lock().homes(slot).collect()
     }
 
     /// Sends a reservation to another member, and waits until the timeout or `deadline`. It does not

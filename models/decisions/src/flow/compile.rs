@@ -404,6 +404,7 @@ impl<'a> Compiler<'a> {
             segments: self.segments,
             windows: self.windows,
             counters: self.counters,
+            counting: Vec::new(),
             features: self.features,
             source_conditions: self.source_conditions,
             undated_lists: Vec::new(),
@@ -422,6 +423,7 @@ impl<'a> Compiler<'a> {
             findings: self.findings,
         };
         flow.set_list_ages(self.dependencies.lists);
+        flow.counting = flow.choose_counting();
 
         for position in 0..flow.sets.len() {
             flow.sets[position].unchecked = flow.find_unchecked_rules(&flow.sets[position]);
@@ -481,6 +483,12 @@ impl<'a> Compiler<'a> {
             && let Some(review) = &mut decides.review
         {
             review.rescreen.take_if(|rescreens| !*rescreens);
+        }
+        // The same holds for `exact: false`.
+        if self.dependencies.limits.evaluation < verdict_config::EvaluationVersion::V6 {
+            for window in decides.windows.values_mut() {
+                window.exact.take_if(|is_exact| !*is_exact);
+            }
         }
         member("flow", &json(serde_json::to_value(decides)));
         for set in &self.sets {

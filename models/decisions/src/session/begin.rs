@@ -455,7 +455,7 @@ impl Session {
     }
 }
 
-fn window_queries(inputs: &DecisionInputs) -> Vec<WindowQuery> {
+pub(super) fn window_queries(inputs: &DecisionInputs) -> Vec<WindowQuery> {
     let windows = inputs.flow.windows.iter().enumerate();
     windows
         .filter_map(|(position, read)| {

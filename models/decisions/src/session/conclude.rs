@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use verdict_config::EvaluationVersion;
 use verdict_config::definition::Outcome;
 use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
-use verdict_rules::{DecisionFacts, Scratch};
+use verdict_rules::Scratch;
 
 use super::assess::StageOutputs;
 use super::enforcement::Origin;
@@ -350,15 +350,6 @@ impl Session {
             .then_some(WindowsReport { lag_ms: self.windows.lag_ms, partial: self.windows.partial })
     }
 
-    /// Returns the events that this request adds to its exact windows. They depend on the input
-    /// alone, so they are known before the rules run.
-    #[must_use]
-    pub fn exact_events(&self) -> Vec<WindowEvent> {
-        let mut events = self.window_events(None, &mut Scratch::new());
-        events.retain(|event| event.read.exact);
-        events
-    }
-
     /// Returns the events that this request adds to its flow's windows with an outcome.
     #[must_use]
     pub fn window_events(
@@ -366,17 +357,7 @@ impl Session {
         outcome: Option<Outcome>,
         scratch: &mut Scratch,
     ) -> Vec<WindowEvent> {
-        // The monitoring of a unit is no further request of it.
-        let is_monitoring = self.inputs.flow.definition.monitoring().is_some()
-            && self
-                .inputs
-                .field_json(verdict_config::schema::CAUSE_FIELD)
-                .is_some_and(|it| it.is_string());
-        if self.inputs.test || is_monitoring {
-            return Vec::new();
-        }
-        let decision = DecisionFacts { as_of: self.inputs.counted_at(), outcome, label: None };
-        self.inputs.flow.own_window_events(&self.inputs.facts, decision, scratch)
+        self.inputs.window_events(outcome, scratch)
     }
 
     fn record(&self, decision: &Decision) -> DecisionRecord {

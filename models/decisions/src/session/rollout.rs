@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::Session;
+use super::begin::window_queries;
 use super::rules::convert_window_value;
+use super::{Features, Session};
 use crate::decision::Exposure;
 
 impl Session {
@@ -17,16 +18,18 @@ impl Session {
     }
 
     /// Takes the values of the windows that another session of the same request has read too.
-    pub fn share_windows(&mut self, other: &Self) {
-        if self.windows.bounds.is_some() || other.windows.bounds.is_some() {
+    pub fn share_windows(&mut self, other: &Features) {
+        let Features(other_inputs, other_windows) = other;
+        if self.windows.bounds.is_some() || other_windows.bounds.is_some() {
             return;
         }
 
+        let other_queries = window_queries(other_inputs);
         for query in &self.queries {
-            let mut others = other.queries.iter();
+            let mut others = other_queries.iter();
             let same = others.find(|it| it.read.has_same_value(&query.read) && it.key == query.key);
             let Some(same) = same else { continue };
-            let value = other.windows.values[same.position].clone();
+            let value = other_windows.values[same.position].clone();
             Arc::make_mut(&mut self.windows).values[query.position] =
                 value.and_then(|value| convert_window_value(value, &query.read));
         }

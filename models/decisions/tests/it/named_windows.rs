@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value as Json, json};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{TimestampMs, Value};
-use verdict_decisions::{CountedDecision, WindowEvent};
+use verdict_decisions::{CountedDecision, Counting, WindowEvent};
 
 use super::support::{NOW, World, flow, object, request};
 
@@ -121,10 +121,39 @@ fn an_exact_window_knows_its_event_before_the_rules() {
     let events = |amount: u32| {
         world
             .begin(&world.compile(), request(json!({"card": "c", "amount": amount})))
-            .exact_events()
+            .reserved_events()
+            .compute()
     };
     assert_eq!(keys(&events(6)), [&text("c")]);
     assert_eq!(events(5), []);
+}
+
+#[test]
+fn a_window_that_a_rule_reads_is_exact_if_it_can_reserve() {
+    let counting = |window: Json, when: &str| {
+        let flow = world_with(window, when).compile();
+        flow.windows().iter().map(|read| flow.counting_of(read)).collect::<Vec<_>>()
+    };
+    let (read, unread) = ("has(windows.w)", "amount > 5");
+
+    assert_eq!(counting(json!({}), read), [Counting::Exact]);
+    assert_eq!(counting(json!({"where": "amount > 5"}), read), [Counting::Exact]);
+    assert_eq!(counting(json!({"exact": false}), read), [Counting::Reserved]);
+    assert_eq!(counting(json!({}), unread), [Counting::Reserved]);
+    assert_eq!(counting(json!({"exact": true}), unread), [Counting::Exact]);
+    assert_eq!(
+        counting(json!({}), r#"window_count("1d", card) > 1"#),
+        [Counting::Reserved, Counting::Exact]
+    );
+
+    for window in [
+        json!({"where": "outcome == 'decline'"}),
+        json!({"where": "label == 'positive'"}),
+        json!({"flow": "login", "source_key": "user"}),
+        json!({"delay": "1h"}),
+    ] {
+        assert_eq!(counting(window.clone(), read), [Counting::AfterRecord], "{window}");
+    }
 }
 
 #[test]

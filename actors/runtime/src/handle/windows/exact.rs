@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use verdict_config::{TimestampMs, Value};
+use verdict_decisions::Counting;
 use verdict_journal::slot_of_key;
 use verdict_rules::WindowRead;
 use verdict_windows::valkey::Source;
@@ -36,13 +37,14 @@ impl<'a> Windows<'a> {
         &self.core.exact
     }
 
-    /// Returns whether a served flow or a challenger has an exact window.
+    /// Returns whether decisions need homes: a served flow or a challenger has an exact window, and
+    /// the region has another member.
     #[must_use]
     pub fn has_exact_window(self) -> bool {
         let state = self.handle.serving();
         let others = state.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
         let mut flows = state.flows.values().cloned().chain(others);
-        flows.any(|served| served.flow.windows().iter().any(|read| read.exact))
+        self.core.exact.has_peers() && flows.any(|served| served.flow.has_exact_window())
     }
 
     /// Reads the windows of a member's reservation and adds its events, in one step.
@@ -71,12 +73,13 @@ impl<'a> Windows<'a> {
             Origin::Member(node) => node,
         };
         let empty = verdict_rules::window::read_merged([], read.function, read.result, as_of);
+        let has_home = core.exact.has_peers() && served.flow.counting_of(read) == Counting::Exact;
         let mut parts = WindowParts {
             value: total.value.ok(),
             is_partial: lacks_past
                 || !total.complete
                 || horizon.is_some_and(|it| core.window_peers.judge(it).1),
-            home: core.exact.home_of(slot_of_key(key)).filter(|_| read.exact),
+            home: core.exact.homes_of(slot_of_key(key)).first().copied().filter(|_| has_home),
             by_node: parts
                 .into_iter()
                 .map(|(origin, it)| (node_of(origin), it.value.ok()))

@@ -39,9 +39,10 @@ pub struct WindowDefinition {
     /// Condition on the counted flow's fields, a decision's `outcome` and its `label`.
     #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
-    /// Whether the key's home node reads and adds in one step.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub exact: bool,
+    /// Whether parallel requests at all nodes of a region count each other, for one round trip. By
+    /// default they do if a rule reads the window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exact: Option<bool>,
     /// Whether `train` gives the window to a model, as it does by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learn: Option<bool>,
