@@ -45,6 +45,8 @@ def check_counts(node: Node, ledger: Ledger) -> None:
         now = node.cluster.clock.now()
         response = node.get("/v1/decision-counts", scope="cluster", flow="payment", interval="1d")
         expect("the nodes that the counts lack", response["silent"] + response["missing"], [])
+        if len({payment.input["currency"] for payment in ledger.payments_since(now - DAY)}) > 1:
+            expect("the plain sum over several currencies", response["total"]["amount"], None)
         groups = {from_text(interval["at"]): interval["groups"] for interval in response["intervals"]}
 
         for day in sorted({*groups, *ledger.by_day}):
@@ -96,15 +98,12 @@ def tally_groups(groups: list[Json]) -> Counter[str]:
     tally: Counter[str] = Counter()
     for group in groups:
         name = f"{group['outcome']} with the label {group['label']}"
-        tally.update({f"{name}, count": group["count"], f"{name}, cents": round(group["amount"] * 100)})
+        tally[name] += group["count"]
     return tally
 
 
 def tally_payments(payments: list[Payment], now: int) -> Counter[str]:
-    groups = [
-        {"outcome": payment.outcome, "label": payment.label(now), "count": 1, "amount": payment.amount}
-        for payment in payments
-    ]
+    groups = [{"outcome": payment.outcome, "label": payment.label(now), "count": 1} for payment in payments]
     return tally_groups(groups)
 
 

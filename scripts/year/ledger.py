@@ -47,7 +47,7 @@ class Payment:
 
     @property
     def reported_money(self) -> tuple[str, Decimal]:
-        """The currency and the amount that reports must show."""
+        """The currency and the amount that reports and windows must show."""
         currency = self.input["currency"]
         return ("EUR", self.amount * EURO_RATES[currency]) if currency in EURO_RATES else (currency, self.amount)
 
@@ -152,17 +152,19 @@ class Ledger:
         """Gives a payment its windows and its outcome, and counts it."""
         card = payment.input["card_id"]
         device = payment.input["device_id"]
+        currency, amount = payment.reported_money
+        wallet = f"{payment.account} in {currency}" if payment.account else None
 
         payment.windows = {
             "device_payments_1h": self.device_payments.read(device, payment.at),
-            "account_spend_24h": self.account_spend.read(payment.account, payment.at),
+            "account_spend_24h": self.account_spend.read(wallet, payment.at),
             "card_payments_30d": self.card_payments.read(card, payment.at),
             "card_frauds_90d": self.card_frauds.read(card, payment.at),
         }
         payment.outcome = self.apply_policy(payment)
 
         self.device_payments.add(device, payment.at)
-        self.account_spend.add(payment.account, payment.at, payment.amount)
+        self.account_spend.add(wallet, payment.at, amount)
         self.card_payments.add(card, payment.at)
 
         self.by_day[payment.sent_at // DAY * DAY].append(payment)
@@ -184,7 +186,7 @@ class Ledger:
         if windows["card_frauds_90d"] >= 1 and payment.amount > 100:
             return "decline"
 
-        if payment.account and windows["account_spend_24h"] + payment.amount > self.spend_limit:
+        if payment.account and windows["account_spend_24h"] + payment.reported_money[1] > self.spend_limit:
             return "review"
         if payment.input["device_age_days"] < 7 and payment.amount > self.new_device_limit:
             return "review"

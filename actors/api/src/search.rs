@@ -219,8 +219,9 @@ pub struct CountParameters {
 pub struct DecisionTally {
     /// The decisions.
     pub count: u64,
-    /// The sum of the field that each flow names in `record.amount`, whatever its currency.
-    pub amount: f64,
+    /// The sum of the field that each flow names in `record.amount`. It is `null` if the count has
+    /// several currencies: `fates` has their money.
+    pub amount: Option<f64>,
 }
 
 /// The decisions with one outcome and one label.
@@ -292,9 +293,6 @@ pub struct DecisionCounts {
     /// What a reader of the figures must know.
     #[serde(default)]
     pub notes: Vec<String>,
-    /// A warning if the fields `amount` add up different currencies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub amount_warning: Option<String>,
     /// What the search did not cover.
     #[serde(flatten)]
     pub coverage: SearchCoverage,

@@ -314,12 +314,12 @@ impl RecallSearch {
                 "Decisions that cannot be made without the revision: {skipped}. At {error}."
             ));
         }
-        let Listing { rows, amount, money } = list(work, &records, &altered, field.as_ref())?;
+        let Listing { rows, money } = list(work, &records, &altered, field.as_ref())?;
         let recall = Recall {
             cause: self.cause,
             decisions: work.progress.total - skipped,
             changed: altered.len() as u64,
-            amount: field.map(|_| amount),
+            amount: field.and_then(|_| Recall::only_sum(&money)),
             money,
             notes: std::mem::take(&mut work.notes),
         };
@@ -366,8 +366,6 @@ fn find_altered(
 /// The altered decisions with their money.
 struct Listing {
     rows: Rows,
-    /// The sum of the rows' amounts, whatever their currencies.
-    amount: f64,
     money: BTreeMap<String, f64>,
 }
 
@@ -380,11 +378,9 @@ fn list(
 ) -> Result<Listing, RuntimeError> {
     let columns = ["decision_id", "flow", "as_of", "outcome", "outcome_without", "amount"];
     let rows = Rows::new(columns.map(str::to_owned).into());
-    let mut listing = Listing { rows, amount: 0.0, money: BTreeMap::new() };
+    let mut listing = Listing { rows, money: BTreeMap::new() };
     let Some((first, ..)) = altered.keys().next() else { return Ok(listing) };
 
-    let mut first_code = None;
-    let mut is_mixed = false;
     for record in records.since(*first) {
         work.step()?;
         let record = record?;
@@ -396,8 +392,6 @@ fn list(
         if let Some((MoneyField { currencies, .. }, amount)) = field.zip(money) {
             let code = currencies.field.as_ref().and_then(|name| past.input.get(name));
             let code = code.map(currency_code).unwrap_or_default();
-            is_mixed |= *first_code.get_or_insert_with(|| code.clone()) != code;
-            listing.amount += amount;
 
             let converted = currencies.convert(amount, &code);
             if listing.money.len() < CURRENCIES_MAX
@@ -419,10 +413,5 @@ fn list(
         listing.rows.push(None, row)?;
     }
 
-    if is_mixed {
-        let sums = listing.money.iter().map(|(currency, sum)| format!("{sum:.2} {currency}"));
-        let sums = sums.collect::<Vec<_>>().join(", ");
-        work.note(format!("The amount adds different currencies. The money is {sums}."));
-    }
     Ok(listing)
 }

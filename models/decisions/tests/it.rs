@@ -27,6 +27,7 @@ mod it {
     pub mod lattice;
     pub mod marks;
     pub mod models;
+    pub mod money;
     pub mod named_windows;
     pub mod outage;
     pub mod principal_reasons;

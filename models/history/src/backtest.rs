@@ -304,6 +304,9 @@ impl Backtest {
         report.notes.extend(impact.warnings.iter().cloned());
         report.notes.extend(self.notes(&report));
         report.impact = Some(Box::new(impact));
+        if report.mixes_currencies {
+            report.remove_sums();
+        }
         report
     }
 

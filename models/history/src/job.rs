@@ -111,13 +111,21 @@ pub struct Recall {
     pub decisions: u64,
     /// Those that would have had another outcome without it.
     pub changed: u64,
-    /// The sum of their amounts; `null` if the flow has no field for money.
+    /// The sum in `money`; `null` if that has several currencies, or the flow has no field for money.
     pub amount: Option<f64>,
     /// That money by currency, converted by the flow's rates. An unknown currency has the empty name.
     #[serde(default)]
     pub money: BTreeMap<String, f64>,
     /// What the search could not know.
     pub notes: Vec<String>,
+}
+
+impl Recall {
+    /// Returns the sum of the only currency; `None` if there are several.
+    #[must_use]
+    pub fn only_sum(money: &std::collections::BTreeMap<String, f64>) -> Option<f64> {
+        (money.len() <= 1).then(|| money.values().next().copied().unwrap_or(0.0))
+    }
 }
 
 /// A page of a backtest's rows, in the order of `as_of`.

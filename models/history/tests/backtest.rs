@@ -462,7 +462,8 @@ fn currencies_are_converted_or_kept_apart() {
 
     let apart = run_currencies(&json!({}));
     assert_eq!(stopped(&apart), json!({"EUR": 10.0, "JPY": 4000.0, "USD": 20.0}));
-    assert_eq!((apart.total.amount, apart.mixes_currencies), (4_030.0, true));
+    assert_eq!((apart.total.amount, apart.mixes_currencies), (0.0, true));
+    assert!(!json!(apart).to_string().contains("4030"), "no figure adds yen to euros");
     assert!(has_note(&apart, "the currencies EUR, JPY, USD"));
 
     let converted = run_currencies(&json!({"reporting_currency": "EUR", "rates": {"USD": 0.5}}));

@@ -171,7 +171,7 @@ fn show_counts(counts: &DecisionCounts, output: &Output) {
         outcomes.filter(|it| counts.total.outcomes.contains_key(*it)).collect();
     let row = |start: String, counted: &Counted| {
         let Counted { tally, labels, .. } = counted;
-        let mut row = vec![start, tally.count.to_string(), format!("{:.2}", tally.amount)];
+        let mut row = vec![start, tally.count.to_string(), amount_text(tally.amount)];
         let tallies = outcomes.iter().map(|outcome| counted.outcomes.get(*outcome));
         let tallies = tallies.chain([labels.get("positive")]);
         row.extend(tallies.map(|tally| tally.map_or(0, |it| it.count).to_string()));
@@ -182,9 +182,14 @@ fn show_counts(counts: &DecisionCounts, output: &Output) {
     let rows = counts.intervals.iter().map(|it| row(it.at.to_string(), &it.counted));
     output.table(&head, rows.collect());
     let groups = counts.total.groups.iter().map(|it| {
-        let (count, amount) = (it.tally.count.to_string(), format!("{:.2}", it.tally.amount));
+        let (count, amount) = (it.tally.count.to_string(), amount_text(it.tally.amount));
         vec![as_text(&it.outcome), as_text(&it.label), count, amount]
     });
     output.table(&["outcome", "label", "decisions", "amount"], groups.collect());
     fates::show(counts, output);
+}
+
+/// A count with several currencies has no plain sums. Its fates show the money.
+fn amount_text(amount: Option<f64>) -> String {
+    amount.map_or_else(|| "-".to_owned(), |amount| format!("{amount:.2}"))
 }

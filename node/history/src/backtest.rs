@@ -1,13 +1,12 @@
 //! A backtest on the rows of a file.
 
 use serde_json::Value as Json;
-use verdict_config::{Code, Fault, FieldType};
+use verdict_config::{Code, Fault};
 use verdict_decisions::{CompiledFlow, RequestRejected, TestScorer};
 use verdict_history::backtest::{Backtest, BacktestReport, Case, Compared};
 use verdict_history::{PastDecision, Timeline};
 use verdict_tables::{Fields, Progress, Row, TableWriter};
 
-use crate::column::Column;
 use crate::export::{Record, RecordedWindow};
 use crate::{History, HistoryRow, ProblemKind, ResultFile};
 
@@ -54,8 +53,6 @@ pub struct FileBacktest {
     pub(crate) base_fields: Option<Fields>,
     /// For the draft and the base, the windows that may take the values of an export.
     recorded: Vec<Vec<RecordedWindow>>,
-    /// The keys of the draft for which a node takes an empty text as a value.
-    plain_keys: Vec<Column>,
 }
 
 impl FileBacktest {
@@ -70,7 +67,6 @@ impl FileBacktest {
         let base = backtest.base().map(types).filter(|base| *base != draft);
         let sides = std::iter::once(backtest.draft()).chain(backtest.base());
         let recorded = sides.clone().map(|side| recorded_windows(side.flow())).collect();
-        let plain_keys = plain_keys(backtest.draft().flow(), &history);
         let keys: Vec<String> = sides.flat_map(|side| side.flow().key_fields()).collect();
         let reader = |types: Vec<_>| {
             Fields::new(
@@ -82,7 +78,7 @@ impl FileBacktest {
         let (draft_fields, base_fields) = (reader(draft), base.map(reader));
         // A cell that one side cannot read may be valid for the other.
         history.read_no_fields();
-        Self { history, backtest, draft_fields, base_fields, recorded, plain_keys }
+        Self { history, backtest, draft_fields, base_fields, recorded }
     }
 
     /// Returns the names of the columns that follow the input's in the file of results.
@@ -183,17 +179,8 @@ impl FileBacktest {
         Ok(Some(compared))
     }
 
-    /// Counts a row that a side rejects, one with an empty key, and one for which a model failed.
+    /// Counts a row that a side rejects, and one for which a model failed.
     fn add_problems(&mut self, row: &Row, compared: &Compared) {
-        let is_empty = |key: &&Column| match &row.typed {
-            Some(typed) => typed.get(&key.name).is_some_and(|value| value == ""),
-            None => key.text(row).is_none(),
-        };
-        if let Some(key) = self.plain_keys.iter().find(is_empty) {
-            let fault = || Fault::new(Code::InvalidValue, &key.name, "the key is empty");
-            self.history.add_problem(ProblemKind::EmptyKey, row, fault);
-        }
-
         let sides = [("candidate", &compared.draft), ("base", &compared.base)];
         let results = sides.into_iter().filter_map(|(side, result)| Some((side, result.as_ref()?)));
         let rejection = results.clone().find_map(|(side, it)| Some((side, it.as_ref().err()?)));
@@ -221,21 +208,6 @@ fn recorded_windows(flow: &CompiledFlow) -> Vec<RecordedWindow> {
     let mut windows = RecordedWindow::all_of(flow);
     windows.retain(|window| !flow.counts_outcomes(&flow.windows()[window.position]));
     windows
-}
-
-fn plain_keys(flow: &CompiledFlow, history: &History) -> Vec<Column> {
-    let table = history.table();
-    // A recorded empty key counts as it did on the node.
-    if table.is_recorded() {
-        return Vec::new();
-    }
-
-    let column = |name: &String| {
-        let field = flow.definition().fields.get(name)?;
-        let is_text = matches!(field.field_type, FieldType::Symbol | FieldType::String);
-        Column::find(table, table.column_of(name)?).filter(|_| is_text && !field.is_empty_absent())
-    };
-    flow.key_fields().iter().filter_map(column).collect()
 }
 
 /// Returns the added cells of a row, up to the last one that has a value.

@@ -44,8 +44,6 @@ pub enum ProblemKind {
     ModelFailed,
     /// A row is an item of an earlier one with its id.
     LineItem,
-    /// A key is empty, and its field does not say what that means.
-    EmptyKey,
 }
 
 impl ProblemKind {
@@ -87,10 +85,6 @@ impl ProblemKind {
             Self::UnreadOutcome => "Outcomes that the label does not read, which count nowhere",
             Self::LineItem => {
                 "Line items, which count nowhere, because the first row of an id stands for the order"
-            }
-            Self::EmptyKey => {
-                "Rows with an empty key, which is absent here. A node counts all requests that send an \
-                 empty text as one key, unless the field has `empty: absent`"
             }
             Self::ModelFailed => "Rows for which a model failed, so the flow's policy decided",
         }

@@ -7,7 +7,6 @@ use std::time::Instant;
 use verdict_config::Value;
 use verdict_decisions::{Counting, Session};
 use verdict_journal::DecisionId;
-use verdict_rules::Scratch;
 
 use super::Decision;
 use super::valkey::is_first_record;
@@ -196,7 +195,6 @@ impl Decision<'_> {
         if self.core.filling.is_partial(read.before) {
             causes.add(self.core.filling.cause_of_partial(self.served));
         }
-        causes.add_if(Cause::Time, self.is_ahead(session));
         causes.add_if(Cause::Order, self.timing.is_out_of_order || self.may_lack_labels(session));
         self.window_causes = causes;
 
@@ -215,11 +213,5 @@ impl Decision<'_> {
     fn may_lack_labels(&self, session: &Session) -> bool {
         self.timing.has_pending_outcomes
             && session.window_queries().iter().any(|query| query.read.counts_labels())
-    }
-
-    /// Returns whether the request's time is so far ahead that windows do not count its events.
-    fn is_ahead(&self, session: &Session) -> bool {
-        !self.core.recording.journal.counts_event(session.as_of(), self.timing.received_at)
-            && !session.window_events(None, &mut Scratch::new()).is_empty()
     }
 }

@@ -172,12 +172,32 @@ async fn windows_of(handle: &verdict_actors::Handle, ahead_ms: i64) -> (Json, Js
         let now: verdict_config::TimestampMs =
             serde_json::from_value(now["as_of"].clone()).unwrap();
         request.as_of = Some(verdict_config::TimestampMs(now.0 + ahead_ms));
-        let uncounted = json_of(&decide(handle, "cards", request.clone()).await.unwrap());
-        assert_eq!(uncounted["degraded"], json!(["windows_partial"]), "it is too far ahead");
         request.test = true;
     }
     let answer = json_of(&decide(handle, "cards", request).await.unwrap());
     (answer["degraded"].clone(), answer["windows"].clone())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_from_the_future_do_not_pass_a_limit() {
+    let flow = json!({"flow": "cards", "fields": {"card": {"type": "symbol"}}, "rules": ["limit"]});
+    let rule =
+        json!({"id": "limit", "when": format!("{COUNT} >= 3"), "then": {"outcome": "decline"}});
+    let set = json!({"rule_set": "limit", "flow": "cards", "rules": [rule]});
+    let objects =
+        vec![put(ObjectKind::Flow, "cards", &flow), put(ObjectKind::RuleSet, "limit", &set)];
+    let node = node(None, objects).await;
+
+    for (hours, outcome) in
+        [(2, "approve"), (4, "approve"), (6, "approve"), (8, "decline"), (0, "decline")]
+    {
+        let ahead = verdict_supervision::clock::now().0 + hours * 3_600_000;
+        let mut request = request(json!({"card": "c1"}));
+        request.as_of = (hours > 0).then_some(verdict_config::TimestampMs(ahead));
+
+        let response = json_of(&decide(&node.handle, "cards", request).await.unwrap());
+        assert_eq!((&response["outcome"], &response["degraded"]), (&json!(outcome), &json!([])));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

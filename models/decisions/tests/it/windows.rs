@@ -1,7 +1,7 @@
 //! Tests of windows: queries, types of the values, and the events that a decision adds.
 
 use serde_json::json;
-use verdict_config::Value;
+use verdict_config::{EvaluationVersion, TimestampMs, Value};
 use verdict_rules::Scratch;
 
 use super::support::{NOW, World, fields, request};
@@ -78,4 +78,49 @@ fn a_decision_is_counted_once_and_a_test_never() {
     let decided = world.decide_request(test);
     assert!(decided.window_events.is_empty() && decided.decision.test);
     assert!(world.compile().window_events(&decided.record).is_empty());
+}
+
+#[test]
+fn a_blank_key_is_absent() {
+    for need in ["optional", "required"] {
+        let mut world = world().with("unit", json!("card"));
+        world.flow["fields"]["card"]["need"] = json!(need);
+
+        for card in ["", "  "] {
+            let session = world.begin(&world.compile(), request(json!({"card": card})));
+            assert!(session.window_queries().is_empty());
+
+            let decided = world.decide(json!({"card": card}));
+            assert_eq!((decided.window_events.len(), &decided.record.open.unit), (0, &None));
+            assert_eq!(world.compile().window_events(&decided.record), []);
+            world.assert_replays(&decided.record);
+        }
+
+        world.evaluation = EvaluationVersion::V5;
+        assert_eq!(world.decide(json!({"card": ""})).window_events.len(), 2);
+    }
+}
+
+#[test]
+fn rules_and_both_parsers_take_a_blank_key_as_absent() {
+    let guest = json!([{"id": "guest", "when": "!has(card)", "then": {"outcome": "review"}}]);
+    let world = world().rules("more", guest);
+    assert_eq!(world.answer_to(json!({"card": " "}))["outcome"], "review");
+
+    let reader = world.compile().slot_reader().unwrap();
+    assert!(reader.read(br#"{"input": {"card": "c"}}"#).is_some());
+    assert!(reader.read(br#"{"input": {"card": ""}}"#).is_none(), "the general parser drops it");
+}
+
+#[test]
+fn a_request_from_the_future_counts_at_its_arrival() {
+    let world = world();
+    let later = TimestampMs(NOW.0 + 3_600_000);
+    let mut ahead = request(json!({"card": "c1", "amount": 5}));
+    ahead.as_of = Some(later);
+    assert_eq!(world.begin(&world.compile(), ahead.clone()).as_of(), NOW);
+
+    let decided = world.decide_request(ahead);
+    assert_eq!((decided.decision.as_of, decided.window_events[0].at), (later, NOW));
+    assert_eq!(world.compile().window_events(&decided.record), decided.window_events);
 }

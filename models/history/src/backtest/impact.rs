@@ -103,7 +103,7 @@ impl ImpactCounts {
         other.without_money.into_iter().for_each(|cell| self.add_cell(None, cell));
     }
 
-    /// Returns whether the plain sums of a report add different currencies.
+    /// Returns whether the plain sums of a report would add different currencies.
     pub fn mixes_currencies(&self, plan: &Plan) -> bool {
         plan.currencies.reporting.is_none() && self.by_currency.len() > 1
     }

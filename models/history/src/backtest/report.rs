@@ -37,7 +37,7 @@ pub struct BacktestReport {
     /// The currency of the costs and of all amounts outside `impact`, if they have one that is known.
     #[serde(default)]
     pub currency: Option<String>,
-    /// Whether these amounts add different currencies. `impact` never does.
+    /// Whether the money has several currencies and no reporting one. Only `impact` then has sums.
     #[serde(default)]
     pub mixes_currencies: bool,
     /// What the draft would have done to payments and their money. Older nodes do not give it.
@@ -407,4 +407,50 @@ pub struct ControlEstimate {
     pub amount: f64,
     /// Its 95 % interval.
     pub amount_interval: [f64; 2],
+}
+
+impl BacktestReport {
+    /// Removes the sums of money outside `impact`, and the costs that depend on them.
+    pub(super) fn remove_sums(&mut self) {
+        self.money = None;
+        let has_money_costs = self.costs.is_some_and(|costs| costs.missed_share.is_some());
+        if has_money_costs {
+            self.best_threshold = None;
+        }
+
+        let mut tallies = vec![&mut self.total];
+        tallies.extend(self.changes.iter_mut().map(|change| &mut change.tally));
+        for segment in &mut self.segments {
+            tallies.extend([
+                &mut segment.tally,
+                &mut segment.base_flagged,
+                &mut segment.draft_flagged,
+            ]);
+        }
+        for let_in in &mut self.let_in {
+            tallies.push(&mut let_in.tally);
+            if let Some(estimate) = &mut let_in.estimate {
+                estimate.amount = 0.0;
+                estimate.amount_interval = [0.0; 2];
+            }
+        }
+        for side in [&mut self.base, &mut self.draft] {
+            side.amount_caught = 0.0;
+            side.amount_missed = 0.0;
+            side.amount_false_alarms = 0.0;
+            side.cost = side.cost.filter(|_| !has_money_costs);
+            tallies.extend(side.outcomes.iter_mut().map(|outcome| &mut outcome.tally));
+            tallies.extend(side.rules.iter_mut().map(|rule| &mut rule.tally));
+        }
+        for tally in tallies {
+            *tally =
+                BacktestTally { amount: 0.0, positive_amount: 0.0, negative_amount: 0.0, ..*tally };
+        }
+
+        for point in self.curve.iter_mut().chain(&mut self.best_threshold) {
+            point.amount_caught = 0.0;
+            point.amount_missed = 0.0;
+            point.cost = point.cost.filter(|_| !has_money_costs);
+        }
+    }
 }

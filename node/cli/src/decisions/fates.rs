@@ -37,7 +37,7 @@ pub(super) fn show(counts: &DecisionCounts, output: &Output) {
     if let Some(why) = counts.estimate.as_ref().and_then(|estimate| estimate.why_unknown.as_ref()) {
         output.note(why);
     }
-    counts.amount_warning.iter().chain(&counts.notes).for_each(|note| output.warn(note));
+    counts.notes.iter().for_each(|note| output.warn(note));
 }
 
 fn rows_of(fates: &Fates, currencies: &[String]) -> Vec<Vec<String>> {

@@ -3,7 +3,7 @@
 use verdict_config::{Code, Fault, FieldType};
 
 use super::signs::NAMED_RANK_MAX;
-use super::{Design, FieldDesign, Formula};
+use super::{Design, FieldDesign};
 use crate::description::Description;
 use crate::names::{has_word, is_named};
 
@@ -68,7 +68,7 @@ impl Design {
         Ok(())
     }
 
-    /// Warns of rows that are no payments, and of sums over several currencies.
+    /// Warns of rows that are no payments, and of several currencies.
     pub(super) fn check_money(&mut self) {
         let Some(money) = self.money.map(|money| &self.fields[money]) else { return };
 
@@ -83,21 +83,9 @@ impl Design {
         let currency = self.currency.map(|currency| &self.fields[currency]);
         let Some(currency) = currency.filter(|currency| currency.distinct > 1) else { return };
         self.warnings.push(format!(
-            "{:?} has {} currencies. Reports keep them apart until the flow's `record` has a \
-             `reporting_currency` and `rates`.",
+            "{:?} has {} currencies. Reports and windows keep them apart until the flow's `record` \
+             has a `reporting_currency` and `rates`.",
             currency.cells.column, currency.distinct
         ));
-
-        let adding = self.kept().filter(
-            |kept| matches!(&kept.formula, Formula::Window(window) if window.value == self.money),
-        );
-        let names = adding.map(|window| window.name.as_str()).collect::<Vec<_>>().join(", ");
-        if !names.is_empty() {
-            self.warnings.push(format!(
-                "These windows add amounts of different currencies: {names}. If one key pays in several, \
-                 add `{}` to each window's `key`, or name a column in one currency with --money.",
-                currency.name
-            ));
-        }
     }
 }

@@ -101,13 +101,9 @@ fn decide_counts_a_repeated_id_once() {
 }
 
 #[test]
-fn a_backtest_warns_of_an_empty_key_unless_its_field_says_absent() {
+fn an_empty_key_is_no_problem_of_a_backtest() {
     let folder = files("a,2026-01-01,|b,2026-01-02,c", "");
     let line = "backtest --catalogue c --flow pay --data p.csv";
-    assert_eq!(succeed(folder.path(), line)["problems"]["empty_key"]["count"], 1);
-
-    let flow = FLOW.replace("type: symbol", "type: symbol, empty: absent");
-    fs::write(folder.path().join("c/flows/pay.yaml"), flow).unwrap();
     assert_eq!(succeed(folder.path(), line)["problems"], json!({}));
 }
 

@@ -77,7 +77,7 @@ impl Store {
         let input = plan.read_input(&record.input);
         let slices = plan.slices(&decision, &input);
         let at = if has_window { record.received_at } else { now };
-        let amount = plan.costs.as_ref().and_then(|costs| amount_of(costs, &input));
+        let amount = plan.amount(&input);
         for (truth, weight) in [(before, -i64::from(*weight)), (after, i64::from(*weight))] {
             let Some(truth) = *truth else { continue };
             let costs = plan.costs.as_ref().map(|costs| {
@@ -176,10 +176,4 @@ pub(super) fn target_of(
     let actual = class.map(|class| class == reading.scored).or(positive)?;
     let class = (scores.len() == 2).then_some(reading.scored ^ usize::from(!actual));
     Some((Target::Binary { predicted: reading.score > 0.5, actual }, class))
-}
-
-/// Returns the amount of a decision. A decimal may be a text.
-fn amount_of(costs: &CostMatrix, input: &Json) -> Option<f64> {
-    let value = input.get(costs.amount.as_ref()?)?;
-    value.as_f64().or_else(|| value.as_str()?.parse().ok()).filter(|amount| amount.is_finite())
 }

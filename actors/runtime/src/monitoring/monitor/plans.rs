@@ -6,7 +6,8 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use verdict_compiler::ServingState;
 use verdict_config::definition::{
-    CostMatrix, MembershipAudit, MembershipState, MonitorDefinition, ProfileValue,
+    CostMatrix, Currencies, MembershipAudit, MembershipState, MonitorDefinition, ProfileValue,
+    currency_code,
 };
 use verdict_config::flags::Logic;
 use verdict_config::model::ModelObject;
@@ -23,6 +24,8 @@ use super::intake::key_of_model;
 pub(super) struct FlowPlan {
     segments: Vec<(Name, Logic)>,
     pub costs: Option<CostMatrix>,
+    /// The conversion of `costs.amount`. It converts nothing unless that field is money of the flow.
+    currencies: Currencies,
     /// The parts of the object that have no effect, in sentences.
     pub notes: Vec<String>,
 }
@@ -30,7 +33,12 @@ pub(super) struct FlowPlan {
 impl FlowPlan {
     fn compile(state: &ServingState, flow: &str) -> Option<Self> {
         let monitor: MonitorDefinition = object(state, ObjectKind::Monitor, flow)?.parse().ok()?;
-        let schema = state.flows.get(flow)?.flow.schema();
+        let compiled = &state.flows.get(flow)?.flow;
+        let schema = compiled.schema();
+        let amount = monitor.costs.as_ref().and_then(|costs| costs.amount.as_deref());
+        let is_money = compiled.definition().money_fields().any(|name| Some(name) == amount);
+        let currencies = is_money.then(|| compiled.definition().currencies());
+
         let mut hidden = monitor.fields();
         hidden.retain(|(_, read)| {
             schema.fields().any(|(name, field)| name == *read && field.is_sensitive())
@@ -46,6 +54,7 @@ impl FlowPlan {
         Some(Self {
             segments: segments.map(|(name, condition)| (name.into(), condition)).collect(),
             costs: monitor.costs.clone().filter(|_| is_usable("costs.amount")),
+            currencies: currencies.unwrap_or_default(),
             notes: hidden.iter().map(describe).collect(),
         })
     }
@@ -56,6 +65,18 @@ impl FlowPlan {
             return Json::Null;
         }
         serde_json::from_slice(open_input).unwrap_or_default()
+    }
+
+    /// Returns the amount of a decision in the reporting currency; `None` without a rate.
+    pub fn amount(&self, input: &Json) -> Option<f64> {
+        let value = input.get(self.costs.as_ref()?.amount.as_ref()?)?;
+        // A decimal may be a text.
+        let amount = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
+
+        let code = self.currencies.field.as_ref().and_then(|field| input.get(field));
+        let code = code.map(currency_code).unwrap_or_default();
+        let money = self.currencies.convert(amount, &code);
+        (!money.lacks_rate && money.amount.is_finite()).then_some(money.amount)
     }
 
     /// Returns the segments and arms of a decision.

@@ -159,10 +159,10 @@ pub(super) fn recall(
 fn merge(mut known: Recall, found: Recall) -> Recall {
     known.decisions += found.decisions;
     known.changed += found.changed;
-    known.amount = known.amount.into_iter().chain(found.amount).reduce(|left, right| left + right);
     for (currency, sum) in found.money {
         *known.money.entry(currency).or_default() += sum;
     }
+    known.amount = known.amount.or(found.amount).and(Recall::only_sum(&known.money));
     known.notes.extend(found.notes);
     known
 }

@@ -156,6 +156,8 @@ impl Notes<'_> {
         }
 
         let Some((id, written)) = self.find(ObjectKind::Flow, flow.name()) else { return };
+        self.add_money_windows(id, flow);
+        self.add_blank_keys(flow);
         if flow.definition().rescreens() && written["review"]["rescreen"].is_null() {
             let message = "its units are now screened again when a list changes. New hits open \
                            cases, and each unit's last record outlives the retention. To opt out, \
@@ -173,6 +175,39 @@ impl Notes<'_> {
             || flow.screens().next().is_some()
         {
             self.add_lookups_of_parties(flow.definition());
+        }
+    }
+
+    fn add_money_windows(&mut self, id: &ObjectId, flow: &CompiledFlow) {
+        for read in flow.windows() {
+            let Some(money) = &read.money else { continue };
+            let change = match &money.currencies().reporting {
+                Some(currency) => format!("is now in {currency}"),
+                None => "now keeps currencies apart".to_owned(),
+            };
+            let message = format!(
+                "{} {change}, and is counted again from the records. Check its limits. A model from \
+                 `verdict train` keeps the old values, and an imported one needs new training",
+                read.text
+            );
+            self.add(id, "flow", &message);
+        }
+    }
+
+    fn add_blank_keys(&mut self, flow: &CompiledFlow) {
+        let keys = flow.key_fields();
+        for name in &flow.definition().rules {
+            let Some((id, set)) = self.find(ObjectKind::RuleSet, name) else { continue };
+            for (position, rule) in items(&set["rules"]).enumerate() {
+                let condition = rule["when"].as_str().unwrap_or_default();
+                let condition = condition.replace('\'', "\"").replace(' ', "").replace("!=", "==");
+                let is_compared = |key: &&String| condition.contains(&format!("{key}==\"\""));
+
+                if let Some(key) = keys.iter().find(is_compared) {
+                    let message = format!("a blank {key} is now absent: write has({key})");
+                    self.add(id, &format!("rules[{position}].when"), &message);
+                }
+            }
         }
     }
 

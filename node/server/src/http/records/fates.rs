@@ -157,10 +157,9 @@ impl<'a> Report<'a> {
         unenforced.into_iter().chain(unconverted).collect()
     }
 
-    pub(super) fn amount_warning(&self) -> Option<String> {
-        let currencies = self.originals(&|_| true);
-        (currencies.len() > 1)
-            .then(|| format!("Each `amount` adds up different currencies: {}.", list(&currencies)))
+    /// Returns whether the amounts are known to have one currency, so that their plain sum means something.
+    pub(super) fn has_one_currency(&self) -> bool {
+        self.is_complete && self.originals(&|_| true).len() <= 1
     }
 
     /// Returns the currencies of some parts before their conversion.

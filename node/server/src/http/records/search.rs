@@ -88,6 +88,12 @@ pub(in crate::http) async fn count(
     let mut notes = report.notes(!asked.search.reads_outcomes());
     notes.extend(estimate.as_ref().and_then(pause_note));
 
+    let has_one_currency = report.has_one_currency();
+    let shown = |tally: Tally| api::DecisionTally {
+        count: tally.count,
+        amount: has_one_currency.then(|| tally.amount as f64 / AMOUNT_SCALE),
+    };
+
     let mut total = Bucket::default();
     for bucket in counts.buckets.values() {
         let sums = total.iter_mut().flatten().zip(bucket.iter().flatten());
@@ -95,7 +101,7 @@ pub(in crate::http) async fn count(
     }
     let describe = |(start, bucket): (&i64, &Bucket)| api::CountedInterval {
         at: TimestampMs(*start),
-        counted: counted(bucket),
+        counted: counted(bucket, shown),
         lost: None,
         fraud_stopped: None,
     };
@@ -109,14 +115,13 @@ pub(in crate::http) async fn count(
     json(&api::DecisionCounts {
         rules: asked.search.by_rule.then(|| counts.rules.iter().map(by_label).collect()),
         interval_ms,
-        total: counted(&total),
+        total: counted(&total, shown),
         intervals,
         fates,
         rule_fates: report.rules().filter(|_| asked.search.by_rule),
         currencies: report.currencies(),
         estimate,
         notes,
-        amount_warning: report.amount_warning(),
         coverage: asked.coverage(searcher.gaps, counts.left_out.clone()),
     })
 }
@@ -136,12 +141,8 @@ fn require_whole(coverage: &api::SearchCoverage) -> HandlerResult<()> {
     Ok(())
 }
 
-fn shown(tally: Tally) -> api::DecisionTally {
-    api::DecisionTally { count: tally.count, amount: tally.amount as f64 / AMOUNT_SCALE }
-}
-
 /// Returns the sums of an interval by outcome, by label and by both.
-fn counted(bucket: &Bucket) -> api::Counted {
+fn counted(bucket: &Bucket, shown: impl Fn(Tally) -> api::DecisionTally) -> api::Counted {
     let (mut all, mut groups) = (Tally::default(), Vec::new());
     let (mut outcomes, mut labels) = (BTreeMap::<_, Tally>::new(), BTreeMap::<_, Tally>::new());
     for (outcome, tallies) in Outcome::ALL.iter().zip(bucket) {

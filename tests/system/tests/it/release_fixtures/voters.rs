@@ -234,10 +234,30 @@ fn readings_of<'a>(recorded: &'a Json, flow: &str) -> Vec<&'a Json> {
     readings
 }
 
-/// Waits until the windows have their recorded values, and no mark.
+/// Returns a reading's sum in euros. The release added dollars and yen as they were.
+fn spent_in_euros(reading: &Json) -> &'static str {
+    match reading["request"]["input"]["card"].as_str().unwrap() {
+        // 19.99 dollars at 0.92, 500 yen at 0.0061, and one payment in euros.
+        "early-0" => "5021.9408",
+        "late-4" => "1021.9408",
+        // The flow `visit` has no rates, so only the visits in euros count.
+        "busy" => "1755",
+        "quiet" => "5",
+        other => panic!("no reading has the card {other}"),
+    }
+}
+
+/// Waits until the windows have their recorded values with sums in euros, and no mark.
 fn check_windows(node: &Node, recorded: &Json, flow: &str) {
     for reading in readings_of(recorded, flow) {
-        let expected = json!({ "windows": reading["windows"], "degraded": [] });
+        let mut windows = reading["windows"].clone();
+        for (name, value) in windows.as_object_mut().unwrap() {
+            if name == "windows.spent" || name.starts_with("window_sum") {
+                *value = spent_in_euros(reading).into();
+            }
+        }
+
+        let expected = json!({ "windows": windows, "degraded": [] });
         eventually(|| differences(flow, &expected, &read_windows(node, reading)), Vec::is_empty);
     }
 }

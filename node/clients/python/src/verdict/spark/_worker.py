@@ -128,7 +128,6 @@ class Worker:
         columns = [*rows.take(added["at"]).columns, *added.columns[1:]]
         results = pyarrow.table(columns, names=[*rows.column_names, *self.added.names])
         results = results.cast(pyarrow.schema(map(_move_to_utc, results.schema)))
-        _discount_null_keys(summary["problems"], rows.select(list(self.columns)))
         last = pyarrow.table({"summary": [json.dumps(summary)]})
         return pyarrow.concat_tables([results, last], promote_options="default")
 
@@ -153,21 +152,6 @@ def describe_order(batches: Iterable[RecordBatch]) -> Iterator[RecordBatch]:
         if times := batch[0].drop_null():
             run |= {"first": times[0].as_py(), "last": times[-1].as_py(), "rises": times.equals(times.sort())}
         yield RecordBatch.from_pylist([run], schema)
-
-
-def _discount_null_keys(problems: dict[str, Any], rows: Table) -> None:
-    """In a part's file a null looks like an empty text, but only a row with such a text can have an empty key."""
-    problem = problems.pop("empty_key", None)
-    if problem is None:
-        return
-
-    with_empty_text: set[int] = set()
-    for column in rows.columns:
-        if column.type in (pyarrow.string(), pyarrow.large_string()):
-            with_empty_text.update(compute.indices_nonzero(compute.equal(column, "")).to_pylist())
-
-    if with_empty_text:
-        problems["empty_key"] = {**problem, "count": min(problem["count"], len(with_empty_text))}
 
 
 def _move_to_utc(field: pyarrow.Field) -> pyarrow.Field:

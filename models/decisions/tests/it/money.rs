@@ -1,0 +1,165 @@
+//! Tests of windows over money: conversion, separate currencies, and models that learnt mixed sums.
+
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
+use verdict_config::{EvaluationVersion, Value};
+use verdict_decisions::{CountedDecision, WindowEvent};
+use verdict_rules::Scratch;
+
+use super::support::{NOW, World, flow, object, request};
+
+const CALL: &str = r#"window_sum("24h", card, amount)"#;
+
+fn rates() -> Json {
+    json!({"reporting_currency": "EUR", "rates": {"JPY": 0.0061}})
+}
+
+/// Returns a flow with a named sum and the equal call. It declines from a sum of 2,000.
+fn world(record: Json) -> World {
+    let windows = json!({"spent": {"of": "sum", "over": "24h", "key": "card", "value": "amount"}});
+    let when = format!("{CALL} + amount > 2000 && amount > 100");
+    let rules = json!([{"id": "limit", "when": when, "then": {"outcome": "decline"}}]);
+
+    let mut world = World::new(flow()).with("windows", windows).with("record", record);
+    world.flow["fields"]["currency"] = json!({"type": "symbol"});
+    world.rules("risk", rules)
+}
+
+fn payment(amount: i64, currency: &str) -> Json {
+    json!({"card": "c", "amount": amount, "currency": currency})
+}
+
+fn decimal(text: &str) -> Value {
+    Value::Decimal(text.parse().unwrap())
+}
+
+/// Returns a payment's event. Both windows must add it to the series that they read, also from the record.
+fn event_of(world: &World, input: Json) -> WindowEvent {
+    let flow = world.compile();
+    let session = world.begin(&flow, request(input.clone()));
+    let decided = world.decide(input);
+    assert_eq!(flow.window_events(&decided.record), decided.window_events);
+
+    let [named, called] = &decided.window_events[..] else { panic!("expected two events") };
+    assert_eq!((&named.key, &named.value), (&called.key, &called.value));
+    assert_eq!(named.read.series_text(), called.read.series_text());
+    assert!(session.window_queries().iter().all(|query| query.key == named.key));
+    named.clone()
+}
+
+#[test]
+fn an_amount_with_a_rate_counts_in_the_reporting_currency() {
+    let world = world(rates());
+    let euros = event_of(&world, payment(20, "EUR"));
+    let yen = event_of(&world, payment(3_000, " jpy"));
+    assert_eq!((&yen.key, yen.value), (&euros.key, Some(decimal("18.3"))));
+
+    let unrated = event_of(&world, payment(3_000, "KRW"));
+    assert_ne!(unrated.key, euros.key);
+    assert_eq!(unrated.value, Some(decimal("3000")));
+}
+
+#[test]
+fn without_rates_each_currency_has_its_own_series() {
+    let world = world(json!({}));
+    let key = |currency| event_of(&world, payment(20, currency)).key;
+    assert_eq!(key("EUR"), key("eur"));
+    assert_ne!(key("EUR"), key("JPY"));
+}
+
+#[test]
+fn a_new_rate_keeps_the_series_and_older_evaluations_keep_theirs() {
+    let series = |world: World| world.compile().windows()[0].series_text().into_owned();
+    let other_rates = json!({"reporting_currency": "EUR", "rates": {"USD": 0.9}});
+    assert_eq!(series(world(rates())), r#""24h", card, amount) in EUR"#);
+    assert_eq!(series(world(other_rates)), series(world(rates())));
+
+    let older = World { evaluation: EvaluationVersion::V5, ..world(rates()) };
+    assert_eq!(event_of(&older, payment(3_000, "JPY")).value, Some(decimal("3000")));
+    assert_eq!(series(older), r#""24h", card, amount)"#);
+}
+
+#[test]
+fn only_the_amount_beside_a_window_is_converted() {
+    for (spent, outcome) in [("1981", "approve"), ("1982", "decline")] {
+        let world = world(rates()).window(CALL, decimal(spent));
+        assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], outcome);
+    }
+}
+
+#[test]
+fn a_window_of_another_flow_uses_the_rates_of_that_flow() {
+    let mut counted = world(rates()).flow;
+    counted["flow"] = json!("payment");
+    let window =
+        json!({"of": "sum", "over": "1h", "key": "card", "value": "amount", "flow": "payment"});
+    let mut world =
+        World::new(flow()).with("windows", json!({"paid": window})).with("rules", json!([]));
+    world.other_flows.insert("payment".into(), Arc::new(serde_json::from_value(counted).unwrap()));
+
+    let reader = world.compile();
+    let input = object(payment(3_000, "JPY"));
+    let paid =
+        CountedDecision { flow: "payment", input: &input, as_of: NOW, outcome: None, label: None };
+    let events = reader.window_events_of(&paid);
+    let session = world.begin(&reader, request(json!({"card": "c"})));
+    assert_eq!(events[0].key, session.window_queries()[0].key);
+    assert_eq!(events[0].value, Some(decimal("18.3")));
+
+    let reduced = reader.counted_part(&world.other_flows["payment"]);
+    world.other_flows.insert("payment".into(), Arc::new(serde_json::from_value(reduced).unwrap()));
+    assert_eq!(world.compile().content_hash(), reader.content_hash());
+}
+
+/// Returns a flow whose model was trained by an evaluation version.
+fn with_model_of(evaluation: EvaluationVersion) -> World {
+    let features =
+        json!({"total": format!("{CALL} + amount"), "twice": "features.total + windows.spent"});
+    let world = world(rates()).with("features", features);
+    let column = |name: &str| ModelColumn { name: name.to_owned(), kind: ColumnKind::Number };
+    let columns = vec![column("spent"), column("twice")];
+
+    let training = World { evaluation, ..world };
+    let definitions = training.compile().definitions(&columns);
+
+    let mut world = training.risk_model("m", 0.1).with("models", json!({"risk": {"model": "m"}}));
+    world.evaluation = EvaluationVersion::CURRENT;
+    let model = Arc::make_mut(world.models.get_mut("m").unwrap());
+    model.columns = columns;
+    model.definitions = definitions;
+    world
+}
+
+#[test]
+fn a_stored_model_keeps_the_windows_that_it_learnt_from() {
+    let world = with_model_of(EvaluationVersion::V5);
+    let flow = world.compile();
+    assert_eq!(flow.changed_definitions(&world.models["m"]), []);
+
+    // The old series has 5,000, and the new one 30 euros.
+    let mut session = world.begin(&flow, request(payment(3_000, "JPY")));
+    let values = session.window_queries().iter().map(|query| {
+        let is_old = query.read.series_text() == r#""24h", card, amount)"#;
+        Some(decimal(if is_old { "5000" } else { "30" }))
+    });
+    let values = values.collect();
+    session.set_windows(values, 0);
+    session.run_rules(&mut Scratch::default());
+    assert_eq!(session.model_calls()[0].row, [5_000.0, 13_000.0].map(ModelValue::Number));
+
+    let decided = world.decide(payment(3_000, "JPY"));
+    let counts =
+        |amount| decided.window_events.iter().any(|event| event.value == Some(decimal(amount)));
+    assert!(counts("3000") && counts("18.3"));
+    world.assert_replays(&decided.record);
+}
+
+#[test]
+fn the_old_windows_go_with_the_last_model_that_needs_them() {
+    let world = with_model_of(EvaluationVersion::CURRENT);
+    let flow = world.compile();
+    assert_eq!(flow.changed_definitions(&world.models["m"]), []);
+    assert!(flow.windows().iter().all(|read| read.money.is_some()));
+}
