@@ -56,6 +56,8 @@ def check_counts(node: Node, ledger: Ledger) -> None:
             elif now >= day + DAY + RETENTION + EXPIRY_SLACK:
                 expect(f"the expired records of {to_text(day)}", found, {})
 
+        check_sums(node, ledger, now)
+
     eventually(check)
     check_figures(node, ledger)
 
@@ -92,6 +94,29 @@ def check_backups(node: Node) -> None:
         expect("whether a backup of the last three days is verified", has_recent, True)
 
     eventually(check)
+
+
+def check_sums(node: Node, ledger: Ledger, now: int) -> None:
+    """Compares the plain sums of each currency. A count has none over several currencies."""
+    days = [day for day in ledger.by_day if now < day + RETENTION]
+    # A search by a field does not find erased payments.
+    days = [day for day in days if not any(payment.is_erased for payment in ledger.by_day[day])]
+
+    for currency in sorted({payment.input["currency"] for day in days for payment in ledger.by_day[day]}):
+        filters = {"flow": "payment", "field.currency": currency}
+        response = node.get("/v1/decision-counts", scope="cluster", interval="1d", **filters)
+        groups = {from_text(interval["at"]): interval["groups"] for interval in response["intervals"]}
+
+        for day in days:
+            found: Counter[tuple[str, str]] = Counter()
+            for group in groups.get(day, []):
+                found[group["outcome"], group["label"]] += round(group["amount"] * 100)
+
+            expected: Counter[tuple[str, str]] = Counter()
+            for payment in ledger.by_day[day]:
+                if payment.input["currency"] == currency:
+                    expected[payment.outcome, payment.label(now)] += round(payment.amount * 100)
+            expect(f"the cents in {currency} of {to_text(day)}", found, expected)
 
 
 def tally_groups(groups: list[Json]) -> Counter[str]:

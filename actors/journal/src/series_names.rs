@@ -57,7 +57,7 @@ pub struct KeyWindows<'a> {
     pub flow_hash: &'a [u8; 32],
     /// All windows of the flow.
     pub windows: &'a [Arc<WindowRead>],
-    /// The key field.
+    /// The key field, as [`WindowRead::key_group`] returns it.
     pub key_field: u32,
 }
 
@@ -95,7 +95,7 @@ impl SeriesNames {
         if let Some(names) = shard.lock().keys.get(&hash) {
             return Arc::clone(names);
         }
-        let windows = of.windows.iter().filter(|read| read.key_field == of.key_field);
+        let windows = of.windows.iter().filter(|read| read.key_group() == of.key_field);
         let names: Arc<[SeriesId]> =
             windows.map(|read| series_of(secrets, of.flow, read, key)).collect();
         let mut shard = shard.lock();

@@ -105,7 +105,7 @@ impl<'a> RequestKeys<'a> {
     /// Returns the series of the next query. Queries come in the order of the flow's windows, and
     /// those of a key are complete.
     fn next_series(&mut self, query: &'a WindowQuery) -> SeriesId {
-        let key_field = query.read.key_field;
+        let key_field = query.read.key_group();
         let windows = KeyWindows {
             flow: self.flow.name(),
             flow_hash: self.flow.content_hash(),
@@ -121,7 +121,7 @@ impl<'a> RequestKeys<'a> {
         });
 
         let key = &mut self.keys[position];
-        // The key of a window over money may also hold the currency.
+        // Windows over the money of two flows may differ in the currency that their keys hold.
         if *key.key != query.key {
             key.key = &query.key;
             key.series = self.journal.series_of_key(windows, &query.key);

@@ -93,15 +93,16 @@ impl FlowMoney {
             return key;
         }
 
-        let mut parts = match key {
-            Value::Set(parts) => parts.into_vec(),
-            single => {
-                let text = key_part(single.clone());
-                vec![text.unwrap_or_else(|| single.to_json().to_string().into())]
+        let currency: Box<str> = money.currency.into();
+        let parts: Box<[Box<str>]> = match key {
+            Value::Set(parts) => parts.into_vec().into_iter().chain([currency]).collect(),
+            Value::Text(text) => Box::new([text, currency]),
+            other => {
+                let text = key_part(other.clone());
+                Box::new([text.unwrap_or_else(|| other.to_json().to_string().into()), currency])
             }
         };
-        parts.push(money.currency.into());
-        Value::Set(parts.into())
+        Value::Set(parts)
     }
 
     /// Converts an amount into the reporting currency. It keeps its type, so an int is rounded.

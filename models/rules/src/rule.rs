@@ -301,6 +301,13 @@ impl WindowRead {
         Some(money.key(key, self.currency_field().and_then(value_of).as_ref()))
     }
 
+    /// Returns a number that windows share if a request usually reads them by the same key.
+    #[must_use]
+    pub const fn key_group(&self) -> u32 {
+        const OVER_MONEY: u32 = 1 << 31;
+        if self.money.is_some() { self.key_field ^ OVER_MONEY } else { self.key_field }
+    }
+
     /// Returns the field with the currency in which a decision reads a window over money.
     #[must_use]
     pub fn currency_field(&self) -> Option<Slot> {

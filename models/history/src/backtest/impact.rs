@@ -211,8 +211,8 @@ fn currency_warning(plan: &Plan, currencies: &[&str]) -> Option<String> {
              their money out: add them to record.rates."
         )),
         None if others.len() > 1 => Some(format!(
-            "The payments have the currencies {names}. Costs, and sums that name no currency, add \
-             them up: give the flow record.reporting_currency and record.rates."
+            "The payments have the currencies {names}. For totals and costs of money, \
+             give the flow record.reporting_currency and record.rates."
         )),
         _ => None,
     }

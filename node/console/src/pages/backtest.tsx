@@ -24,8 +24,7 @@ interface ResultProps {
   isStored?: boolean;
 }
 
-const currencyOf = (report: Report): string =>
-  report.mixes_currencies ? "in mixed currencies" : (report.currency ?? "");
+const currencyOf = (report: Report): string => report.currency ?? "";
 
 function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   const curve = report.curve.toSorted((left, right) => left.threshold - right.threshold);
@@ -72,8 +71,9 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
         />
       </label>
       <p>
-        That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with{" "}
-        {money(point.amount_caught, currencyOf(report))}, and misses {count(point.missed)}. False alarms:{" "}
+        That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds
+        {report.mixes_currencies ? "" : ` with ${money(point.amount_caught, currencyOf(report))}`}, and misses{" "}
+        {count(point.missed)}. False alarms:{" "}
         {falseAlarms(point.false_alarms, point.unlabelled)}. Outcomes that rules set by themselves are not in this
         curve.
         {report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}
@@ -147,7 +147,7 @@ export function Result({ report, flow, mayEdit, isStored }: ResultProps): VNode 
               ["Good", (it) => count(it.negatives), "number"],
               ["Undisputed", (change) => count(change.undisputed), "number"],
               ["Unknowable", (change) => count(change.unknowable), "number"],
-              [`Money ${currencyOf(report)}`, (change) => short(change.amount), "number"],
+              [`Money ${currencyOf(report)}`, (it) => (report.mixes_currencies ? "–" : short(it.amount)), "number"],
             ]}
           />
           {report.examples.length > 0 && (

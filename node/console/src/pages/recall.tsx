@@ -54,7 +54,10 @@ function Search({ revision, close }: { revision: number; close: () => void }): V
         <>
           <p>
             It altered {count(job.recall.changed)} of {plural(job.recall.decisions, "decision")} of {job.flow}
-            {job.recall.amount ? `, with ${moneyList(job.recall.money ?? { "": job.recall.amount })} in money` : ""}.
+            {Object.values(job.recall.money ?? {}).some(Boolean)
+              ? `, with ${moneyList(job.recall.money ?? {})} in money`
+              : ""}
+            .
           </p>
           <Notes notes={job.recall.notes} />
           {job.recall.changed > 0 && (

@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
-use serde_json::Value as Json;
 use verdict_config::TimestampMs;
-use verdict_config::definition::{CostMatrix, Outcome};
+use verdict_config::definition::Outcome;
 use verdict_config::model::ModelScores;
 use verdict_decisions::Decision;
 use verdict_decisions::record::StoredCall;
