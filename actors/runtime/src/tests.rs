@@ -1,19 +1,28 @@
 //! Tests with faults injected into the decision path, which no valid rule can cause.
 
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use serde_json::json;
+use verdict_config::definition::Outcome;
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, MemoryLog};
 use verdict_decisions::{DecideRequest, Session};
 
 use crate::{DecideOptions, Proposal, Runtime, RuntimeOptions};
 
-/// Panics for one special unit.
+/// The point at which a test meets a decision in its rules: first to see it, then to let it go on.
+static IN_RULES: Barrier = Barrier::new(2);
+
+/// Panics or waits for special units.
 pub(crate) fn fault_in_rules(session: &Session) {
     let unit = session.unit().map(|unit| unit.to_string());
     assert!(unit.as_deref() != Some("panic-in-rules"), "deliberate");
+
+    if unit.as_deref() == Some("wait-in-rules") {
+        IN_RULES.wait();
+        IN_RULES.wait();
+    }
 }
 
 fn change(kind: ObjectKind, name: &str, body: &serde_json::Value) -> Change {
@@ -93,4 +102,46 @@ async fn failed_decisions_and_tests_leave_nothing_in_a_window() {
         approved += u32::from(decision["outcome"] == "approve");
     }
     assert_eq!(approved, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_decision_counts_once_before_and_after_its_record() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now);
+    let mut options = RuntimeOptions::new(folder.path(), Arc::new(log));
+    options.rules_workers = 2;
+    let (handle, _) = Runtime::start(options).await.unwrap();
+
+    let fields = json!({"ip": {"type": "int"}, "card": {"type": "int"}, "amount": {"type": "int"}});
+    let flow = json!({"flow": "pay", "fields": fields, "rules": ["limits"]});
+    let when = r#"window_distinct("1h", ip, card) == 1 && window_sum("1h", ip, amount) == 5
+        && window_max("1h", ip, amount) == 5 && window_count("1h", ip) == 1"#;
+    let rule = json!({"id": "once", "when": when, "then": {"outcome": "decline", "reason": "R"}});
+    let rules = json!({"rule_set": "limits", "flow": "pay", "rules": [rule]});
+    let changes =
+        vec![change(ObjectKind::Flow, "pay", &flow), change(ObjectKind::RuleSet, "limits", &rules)];
+    let change_set = ChangeSet::new("first", "a test", changes);
+    handle.changes().propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
+
+    let decide = |unit: &str, test: bool| {
+        let input = json!({"ip": 1, "card": 2, "amount": 5}).as_object().unwrap().clone();
+        let request =
+            DecideRequest { input, unit: Some(unit.to_owned()), test, ..DecideRequest::default() };
+        let handle = handle.clone();
+        async move {
+            let options = DecideOptions::within(Duration::from_secs(60));
+            handle.decide("pay", request, options).await.map(|response| response.outcome).ok()
+        }
+    };
+    let runtime = tokio::runtime::Handle::current();
+    let slow = decide("wait-in-rules", false);
+    let slow = std::thread::spawn(move || runtime.block_on(slow));
+
+    IN_RULES.wait();
+    let while_running = decide("calm", true).await;
+    IN_RULES.wait();
+
+    assert_eq!(slow.join().unwrap(), Some(Outcome::Approve));
+    assert_eq!(while_running, Some(Outcome::Decline));
+    assert_eq!(decide("calm", true).await, Some(Outcome::Decline));
 }

@@ -1,13 +1,13 @@
 //! The topic `exact`: round trips to the homes of exact windows, and the claims that choose homes.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
-use verdict_actors::windows::exact::{ExactValues, HomeTransport, Reservation};
+use verdict_actors::windows::exact::{ExactValues, ExactWindows, HomeTransport, Reservation};
 use verdict_config::Code;
 use verdict_consensus::{Log, PeerChannel};
 use verdict_windows::Ticket;
@@ -22,7 +22,9 @@ use crate::{Cluster, ClusterError};
 const READS_MAX: usize = 4_096;
 /// Time between two rounds of claims while homes move.
 const MOVE_INTERVAL: Duration = Duration::from_millis(30);
-/// Rounds at that interval. A move that takes longer waits for a member's buckets.
+/// The longest time between two rounds, and the longest wait for a response in one.
+const ROUND_MAX: Duration = Duration::from_secs(1);
+/// Rounds at [`MOVE_INTERVAL`]. A move that takes longer waits for a member's buckets.
 const MOVE_ROUNDS_MAX: u32 = 50;
 /// The longest wait of a starting or draining node for each step with its region.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -171,11 +173,14 @@ impl Duty for ChooseHomes {
             exact.assume_stopped(peer.node_id);
         }
 
+        // A lease begins a round before its claim, so it must outlast two rounds.
+        let round_max = (exact.lease() / 3).min(ROUND_MAX);
+        let started = Instant::now();
         let others = members.iter().copied().filter(|member| *member != own);
         join_all(others.map(|member| async move {
             let claim = exact.claim(member);
             let request = ExactRequest::Claim(claim);
-            let response = timeout(exact.lease() / 2, cluster.request(member, &request)).await;
+            let response = timeout(round_max, cluster.request(member, &request)).await;
             if let Ok(Ok(ExactResponse::Claim(response))) = response {
                 exact.receive_response(member, &claim, response);
             }
@@ -191,20 +196,31 @@ impl Duty for ChooseHomes {
         }
 
         self.unsteady_rounds =
-            if exact.is_steady() { 0 } else { self.unsteady_rounds.saturating_add(1) };
+            if is_settled(exact) { 0 } else { self.unsteady_rounds.saturating_add(1) };
         let is_moving = (1..=MOVE_ROUNDS_MAX).contains(&self.unsteady_rounds);
         if is_moving {
             // A home confirms a claim only with a later batch of this node.
             peers.note_activity();
         }
 
-        let interval = if is_moving { MOVE_INTERVAL } else { Self::PERIOD };
-        Ok(Next::After(interval.min(exact.lease() / 5)))
+        let interval = if is_moving {
+            MOVE_INTERVAL
+        } else if peers.is_idle() {
+            round_max
+        } else {
+            Self::PERIOD
+        };
+        Ok(Next::After(interval.min(round_max).saturating_sub(started.elapsed())))
     }
 
     async fn woken(&mut self, agent: &Agent) {
         agent.runtime.windows().exact_windows().wait_for_round().await;
     }
+}
+
+/// Returns whether further rounds of claims would change nothing.
+fn is_settled(exact: &ExactWindows) -> bool {
+    exact.is_steady() && (exact.is_exact() || !exact.reaches_all())
 }
 
 impl Cluster {
@@ -238,11 +254,12 @@ pub async fn take_homes(runtime: &Handle) {
     }
 
     // A node that serves before it knows the homes in use would make them inexact.
+    exact.request_round();
     _ = timeout(GREETING_TIMEOUT, wait_until(|| exact.reaches_all())).await;
     wait_until(|| exact.is_steady()).await;
 
     exact.set_presence(Presence::Serving);
-    wait_until(|| exact.is_steady() && (exact.is_exact() || !exact.reaches_all())).await;
+    wait_until(|| is_settled(exact)).await;
 }
 
 /// Moves the homes of a draining node to the other members of its region, while it still decides.

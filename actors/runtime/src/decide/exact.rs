@@ -44,6 +44,11 @@ impl HomeValue {
     }
 }
 
+/// Returns whether the author of one of a session's windows wrote `exact`.
+pub(super) fn states_exact(session: &Session) -> bool {
+    session.window_queries().iter().any(|query| query.read.exact)
+}
+
 impl Decision<'_> {
     /// Replaces this node's values of a session's exact windows by those of their homes, and
     /// reserves the decision's events there. `origin` has the series that the session has read.
@@ -77,7 +82,8 @@ impl Decision<'_> {
             }
         }
         metrics::counter!("verdict_windows_exact_total", "result" => result).increment(1);
-        read.causes.add_if(Cause::Inexact, result != "exact");
+        let cause = if states_exact(session) { Cause::Inexact } else { Cause::Unconfirmed };
+        read.causes.add_if(cause, result != "exact");
     }
 
     /// Asks all homes at once. Returns the best value by the index of its query.

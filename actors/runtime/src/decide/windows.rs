@@ -9,6 +9,7 @@ use verdict_decisions::{Counting, Session};
 use verdict_journal::DecisionId;
 
 use super::Decision;
+use super::exact::states_exact;
 use super::valkey::is_first_record;
 use crate::error::RuntimeError;
 use crate::recording::{ReadSeries, RecordOrigin};
@@ -67,7 +68,7 @@ impl Decision<'_> {
                 origin.series = series;
                 let has_exact = self.needs_homes(session);
                 if has_exact && read.has_first_values {
-                    read.causes.add(Cause::Inexact);
+                    read.causes.add_if(Cause::Inexact, states_exact(session));
                 } else if has_exact {
                     Box::pin(self.read_homes(session, origin, &mut read)).await;
                 }

@@ -21,8 +21,10 @@ pub(crate) enum Cause {
     Evicted,
     /// Valkey did not respond.
     Unavailable,
-    /// The home of an exact window did not confirm its value.
+    /// A window whose author wrote `exact` has no confirmed value of its home.
     Inexact,
+    /// A window that is exact by default has none. A partial decision needs no second mark for it.
+    Unconfirmed,
     /// A window in the record lacks events, whether or not the decision uses it.
     RecordLacksPast,
 }
@@ -85,7 +87,7 @@ impl Causes {
             is_partial,
             is_record_partial: !is_partial && self.has(Cause::RecordLacksPast),
             has_failed: self.has(Cause::Evicted),
-            is_inexact: self.has(Cause::Inexact),
+            is_inexact: self.has(Cause::Inexact) || (!is_partial && self.has(Cause::Unconfirmed)),
         }
     }
 }
@@ -121,5 +123,10 @@ mod tests {
             Marks { has_failed: true, ..none() }
         );
         assert_eq!(marks_of(&[Cause::Inexact]), Marks { is_inexact: true, ..none() });
+        assert_eq!(marks_of(&[Cause::Unconfirmed]), Marks { is_inexact: true, ..none() });
+        assert_eq!(
+            marks_of(&[Cause::Unconfirmed, Cause::Lag]),
+            Marks { is_partial: true, ..none() }
+        );
     }
 }

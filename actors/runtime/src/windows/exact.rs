@@ -98,7 +98,7 @@ impl ExactWindows {
         settings: &WindowsSettings,
         spawner: Spawner,
     ) -> Self {
-        let (run, lease_ms) = (rand::random(), settings.partial_after_ms / 2);
+        let (run, lease_ms) = (rand::random(), settings.partial_after_ms);
         let home = HomeState {
             claims: Claims::new(node, run, lease_ms),
             events: ProvisionalEvents::new(PROVISIONAL_EVENTS_MAX),
@@ -304,5 +304,63 @@ impl ExactWindows {
 
     fn milliseconds_at(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.started).as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+
+    use futures::FutureExt;
+    use tokio::sync::watch;
+
+    use super::*;
+
+    /// A home that holds its responses while `is_up` is false.
+    struct Home {
+        is_up: watch::Sender<bool>,
+        requests: AtomicUsize,
+    }
+
+    impl HomeTransport for Home {
+        fn reserve(&self, _: u64, _: Reservation) -> BoxFuture<'static, Option<ExactValues>> {
+            self.requests.fetch_add(1, Ordering::Relaxed);
+            let mut is_up = self.is_up.subscribe();
+            Box::pin(async move {
+                is_up.wait_for(|is_up| *is_up).await.ok()?;
+                Some(ExactValues { values: Vec::new(), is_partial: false, lag_ms: 0 })
+            })
+        }
+
+        fn release(&self, _: u64, _: Vec<(u128, Ticket)>) -> BoxFuture<'static, ()> {
+            Box::pin(async {})
+        }
+    }
+
+    #[tokio::test]
+    async fn no_decision_waits_for_a_home_between_a_timeout_and_its_next_response() {
+        let exact = ExactWindows::new(1, false, &WindowsSettings::default(), Spawner::default());
+        let home = Arc::new(Home { is_up: watch::Sender::new(false), requests: 0.into() });
+        exact.connect(Arc::clone(&home) as Arc<dyn HomeTransport>);
+        let send = || {
+            let reservation = Reservation {
+                flow: "pay".to_owned(),
+                as_of: TimestampMs(0),
+                sent_at: None,
+                reads: Vec::new(),
+                request: None,
+            };
+            exact.send(2, reservation, Instant::now() + Duration::from_secs(600))
+        };
+
+        assert_eq!(send().await, None);
+        assert_eq!(send().now_or_never(), Some(None), "it waits again");
+        assert_eq!(home.requests.load(Ordering::Relaxed), 2, "the home still gets the event");
+
+        home.is_up.send_replace(true);
+        while exact.silent.lock().contains(&2) {
+            tokio::task::yield_now().await;
+        }
+        assert!(send().await.is_some());
     }
 }

@@ -42,7 +42,7 @@ impl ExactWindows {
     }
 
     /// Makes the next round of claims due now.
-    pub(super) fn request_round(&self) {
+    pub fn request_round(&self) {
         self.activation.requested.notify_one();
     }
 
