@@ -137,7 +137,9 @@ impl ExchangeWindows {
             }
             let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
             peers.set_roster(others, self.joined_after(agent));
-            runtime.windows().exact_windows().request_round();
+            if peers.roster().len() != roster.len() {
+                runtime.windows().exact_windows().request_round();
+            }
             self.placed = placed;
         }
         let roster = peers.roster();
