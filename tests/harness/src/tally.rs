@@ -17,14 +17,16 @@ pub fn path(is_exact: bool) -> String {
 /// Returns the changes that create a flow. It reads the count and the sum of a card's amounts.
 #[must_use]
 pub fn changes(is_exact: bool) -> Vec<Json> {
-    let (name, exact) = (flow(is_exact), if is_exact { ", exact" } else { "" });
+    let name = flow(is_exact);
     // A day outlasts every run, so no event leaves the windows.
-    let when = format!(
-        "window_sum(\"24h\", card, amount{exact}) >= 0 && window_count(\"24h\", card{exact}) >= 0"
-    );
+    let windows = json!({
+        "window_sum": { "of": "sum", "over": "24h", "key": "card", "value": "amount", "exact": is_exact },
+        "window_count": { "of": "count", "over": "24h", "key": "card", "exact": is_exact },
+    });
+    let when = "windows.window_sum >= 0 && windows.window_count >= 0";
     let rule = json!({ "id": "seen", "when": when, "then": { "points": 1, "reason": "SEEN" } });
     let rules = json!({ "rule_set": name, "flow": name, "rules": [rule] });
-    let flow = json!({ "flow": name, "unit": "card", "rules": [name], "fields": {
+    let flow = json!({ "flow": name, "unit": "card", "rules": [name], "windows": windows, "fields": {
         "card": { "type": "string", "need": "required" },
         "amount": { "type": "int", "need": "required" },
     }});
@@ -42,7 +44,7 @@ pub fn probe(card: &str) -> Json {
 #[must_use]
 pub fn value(decision: &Json, function: &str) -> Option<u64> {
     let values = decision["reasons"][0]["evidence"]["values"].as_object()?;
-    values.iter().find(|(name, _)| name.starts_with(function))?.1.as_u64()
+    values.iter().find(|(name, _)| name.contains(function))?.1.as_u64()
 }
 
 /// Returns whether a decision has a mark in `degraded`.

@@ -13,6 +13,7 @@
 
 pub mod automation;
 pub mod backups;
+pub mod bursts;
 pub mod cases;
 pub mod catalogue;
 pub mod episode;

@@ -153,7 +153,7 @@ fn served_by_revision(history: &[Json]) -> Option<BTreeMap<u64, Served<'_>>> {
 fn has_right_model(call: &Call, served: &Served<'_>) -> bool {
     // Explanations have a budget of time, which a slow model or a busy machine exceeds.
     // A node that the story kills leaves partial windows, and retries of its requests.
-    let unrelated = ["reasons_partial", "windows_partial", "decided_again"];
+    let unrelated = ["reasons_partial", "windows_partial", "windows_inexact", "decided_again"];
     let degraded: Vec<_> =
         call.degraded.iter().filter(|it| !unrelated.contains(&it.as_str())).collect();
     let is_champion = call.model == served.champion;

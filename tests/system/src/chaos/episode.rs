@@ -15,6 +15,7 @@ use verdict_harness::topology::Place;
 
 use super::automation::{self, Automation};
 use super::backups::{self, Backup};
+use super::bursts::Burst;
 use super::catalogue;
 use super::cluster::{Cluster, STALE_AFTER_MS};
 use super::fault_runner::{FaultRunner, disk};
@@ -64,12 +65,13 @@ const CHECKED_ALWAYS: [&str; 13] = [
 ];
 
 /// Further checks that every episode at one site must have made.
-const CHECKED_AT_ONE_SITE: [&str; 9] = [
+const CHECKED_AT_ONE_SITE: [&str; 10] = [
     "acknowledged outcomes",
     "compacted segments",
     "decisions found",
     "decisions in cases",
     "keys in two places",
+    "parallel tries",
     "restored decisions",
     "streamed items",
     "verified backups",
@@ -167,11 +169,9 @@ impl Episode {
         }
         // The customers begin alone, because the whole load marks every window on a starved machine.
         let mut load = Load::start(&shared, self.seed, 0);
+        let mut bursts = Vec::new();
         if !self.in_regions {
-            records::prepare(&shared, self.seed).await?;
-            // An erasure spares what seems to be hours newer than its order.
-            load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
-            wait_for_customers(&shared).await?;
+            bursts.push(self.start_customers(&shared, &mut load, &faults).await?);
         }
         load.add_clients(&shared, self.seed, 1);
         load.add_observers(&shared, self.seed, NODES);
@@ -179,7 +179,9 @@ impl Episode {
         let faulting = async {
             let mut team = Load::start(&shared, self.seed, 0);
             team.add_team(&shared, self.seed, &team_folder);
-            let result = self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await;
+            let result = self
+                .run_faults(&faults, &shared, &mut runner, &mut bursts, &mut report_progress)
+                .await;
 
             // A rollback of everything could delete the model of the last job, which must not fail.
             team.stop().await;
@@ -217,6 +219,7 @@ impl Episode {
         let history = self.folder.join("history.ndjson");
         super::history::write(&records, &history)?;
         let mut checks = oracle::check(&records);
+        bursts.iter().for_each(|burst| burst.check(&mut checks));
         match automated {
             Ok(counts) => counts.into_iter().for_each(|(what, count)| checks.count(what, count)),
             Err(error) => checks.add(automation::INVARIANT, format!("{error:#}")),
@@ -232,6 +235,21 @@ impl Episode {
         }
         let corrupted = shared.cluster.links.corrupted();
         Ok(EpisodeResult { faults: faults_of(&records), checks, corrupted, history })
+    }
+
+    /// Starts the customers at one site, and returns a first burst beside them.
+    async fn start_customers(
+        &self,
+        shared: &ClientContext,
+        load: &mut Load,
+        faults: &[Fault],
+    ) -> Result<Burst> {
+        records::prepare(shared, self.seed).await?;
+        // An erasure spares what seems to be hours newer than its order.
+        load.add_customers(shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
+        wait_for_customers(shared).await?;
+
+        Ok(Burst::send(&shared.cluster, 0, 1).await)
     }
 
     /// Fails if a kind of check had nothing to check, because it would pass then.
@@ -326,6 +344,7 @@ impl Episode {
         kinds: &[Fault],
         shared: &ClientContext,
         runner: &mut FaultRunner,
+        bursts: &mut Vec<Burst>,
         report_progress: &mut impl FnMut(String),
     ) -> Result<()> {
         if kinds.is_empty() {
@@ -348,6 +367,8 @@ impl Episode {
             runner.run(step).await?;
             if self.in_regions {
                 regions::wait_exchanged(&shared.cluster).await?;
+            } else {
+                bursts.push(Burst::send(&shared.cluster, bursts.len() as u64, 1).await);
             }
             let took = begun.elapsed().as_secs_f64();
             report_progress(format!("{:<24} {took:>5.1} s", step.fault.name()));

@@ -146,7 +146,7 @@ pub fn check(records: &[Record]) -> CheckResult {
         match record {
             Record::Kept(kept) => {
                 check_kept(records, kept, &mut checks);
-                windows::check(records, kept, &[], &mut checks);
+                windows::check(records, kept, None, &mut checks);
             }
             Record::Sought(sought) => erasures::check_sought(sought, &mut checks),
             _ => {}

@@ -137,7 +137,7 @@ pub fn is_permanent(node: u64) -> bool {
 pub fn layout(seed: u64) -> Layout {
     let mut layout = Layout { seed, stale_after_ms: STALE_AFTER_MS, ..Layout::of(TOPOLOGY) };
     layout.setup = Setup { network: TOPOLOGY.network(), ..setup(seed) };
-    // Six nodes share one machine. With the default of 10 ms, few responses would be exact.
+    // Six nodes share one machine. With the default timeout, fewer responses would be exact.
     layout.with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", "200")
 }
 

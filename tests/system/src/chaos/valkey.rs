@@ -2,21 +2,19 @@
 
 mod servers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value as Json, json};
-use tokio::task::JoinSet;
+use serde_json::json;
 use verdict_harness::layout::Layout;
-use verdict_harness::tally;
 use verdict_harness::topology::Place;
 
+use super::bursts::Burst;
 use super::cluster::Cluster;
 use super::episode::{Episode, EpisodeResult, FaultRow};
 use super::history::{Kind, Record, Recorder};
-use super::http::ApiRequest;
 use super::load::{ClientContext, Load};
 use super::oracle::windows::Kill;
 use super::oracle::{self, CheckResult};
@@ -26,9 +24,6 @@ use super::services::Services;
 use super::{quiet, retries, windows};
 use servers::{SERVERS, Servers, wait};
 
-const EXACT_LIMIT: u8 = 31;
-const TRIES: u64 = 64;
-const LIMIT: u64 = 7;
 /// The time for which the load meets a fault.
 const HOLD: Duration = Duration::from_millis(1_500);
 /// The time for which the node of a lost zone stays away, so that the holder of its replica sends for it.
@@ -135,38 +130,6 @@ async fn perform(
     servers.wait_whole().await
 }
 
-/// Tries one card in parallel at all nodes, and sends each try twice.
-async fn check_limit(cluster: &Arc<Cluster>, card: u64, checks: &mut CheckResult) {
-    let mut tries = JoinSet::new();
-    for attempt in 0..2 * TRIES {
-        let cluster = Arc::clone(cluster);
-        let body = json!({ "request_id": format!("{card}-{}", attempt / 2), "input": { "card": card.to_string() } });
-        let path = format!("/v1/decisions/{}", retries::FLOW);
-        tries.spawn(async move {
-            cluster
-                .ask(attempt % 3 + 1, ApiRequest::post(&path, &body))
-                .await
-                .map_or(Json::Null, |it| it.body)
-        });
-    }
-    let decisions = tries.join_all().await;
-    let passed =
-        decisions.iter().filter(|it| tally::value(it, "window").is_some_and(|count| count < LIMIT));
-    let passed: BTreeSet<_> = passed.map(|it| it["request_id"].to_string()).collect();
-    let is_whole =
-        |it: &Json| it["degraded"] == json!([]) || it["degraded"] == json!(["decided_again"]);
-    // A try that finds its first attempt in the buckets is partial, and that attempt has the request's place.
-    let is_over = |it: &Json| {
-        it["degraded"] == json!(["windows_partial"]) && tally::value(it, "window") >= Some(LIMIT)
-    };
-    if decisions.iter().all(|it| is_whole(it) || is_over(it)) {
-        checks.count("exact limits", 1);
-        if passed.len() as u64 != LIMIT {
-            checks.add(EXACT_LIMIT, format!("{passed:?} pass a limit of {LIMIT}"));
-        }
-    }
-}
-
 /// Runs every fault at least once.
 ///
 /// # Errors
@@ -204,7 +167,7 @@ pub async fn run(episode: &Episode, report: impl Fn(String)) -> Result<EpisodeRe
         let row = faults.entry(fault.to_owned()).or_default();
         row.count += 1;
         row.converged_ms_max = row.converged_ms_max.max(repaired.elapsed().as_millis() as u64);
-        check_limit(&shared.cluster, choice, &mut checks).await;
+        Burst::send(&shared.cluster, choice, 2).await.check(&mut checks);
     }
     load.stop().await;
     let mut kept = Kept::default();
@@ -217,8 +180,8 @@ pub async fn run(episode: &Episode, report: impl Fn(String)) -> Result<EpisodeRe
 
     let records = shared.recorder.records();
     oracle::alarms::check(&records, &mut checks);
-    oracle::windows::check(&records, &kept, &kills, &mut checks);
-    ensure!(checks.checked.contains_key("exact limits"), "every parallel try had a mark");
+    oracle::windows::check(&records, &kept, Some(&kills), &mut checks);
+    ensure!(checks.checked.get("exact limits") > Some(&0), "every parallel try had a mark");
     let history = episode.folder.join("history.ndjson");
     super::history::write(&records, &history)?;
     Ok(EpisodeResult { faults, checks, corrupted: 0, history })

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use verdict_actors::serving::ServingState;
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::{TimestampMs, Value};
-use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
+use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED, WINDOWS_INEXACT};
 use verdict_decisions::{BeginOptions, DecideRequest};
 use verdict_rules::{RuleLimits, Scratch};
 
@@ -187,7 +187,7 @@ impl Replayer<'_> {
         anyhow::ensure!(session.model_calls().is_empty(), "a model is asked for");
         let mut decided = session.conclude(&mut self.scratch);
         // The node adds these marks, and they change nothing else.
-        let marks = [DISK_STALLED, CLOCK_IN_DOUBT].into_iter();
+        let marks = [WINDOWS_INEXACT, DISK_STALLED, CLOCK_IN_DOUBT].into_iter();
         let marks = marks.filter(|mark| verdict_harness::tally::is_marked(answer, mark));
         decided.decision.degraded.extend(marks.map(Arc::from));
         // Convert through text, so that both values have the same representation.

@@ -242,7 +242,7 @@ fn only_a_payment_that_a_kill_cut_off_counts_without_a_record_and_only_for_ten_s
         let kill = Kill { node, time: killed_us..killed_us + 1 };
 
         let mut checks = CheckResult::default();
-        super::windows::check(&records, &Kept::default(), &[kill], &mut checks);
+        super::windows::check(&records, &Kept::default(), Some(&[kill]), &mut checks);
         checks.counts.is_empty()
     };
 

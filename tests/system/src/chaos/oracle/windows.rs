@@ -12,7 +12,7 @@ use crate::chaos::schedule::Fault;
 use crate::chaos::windows::{COUNTED_US, Charge, LONG_FLOW, flow_of, input};
 
 const WINDOWS: u8 = 22;
-/// The time for which Valkey counts a request whose node has died. Readers cannot tell it from a parallel one.
+/// The time for which a reserved request may count after it has failed. Readers cannot tell it from a parallel one.
 const RESERVATION_US: u64 = 10_000_000;
 
 /// The death of a node whose windows are in Valkey.
@@ -23,13 +23,19 @@ pub struct Kill {
 }
 
 impl Kill {
-    fn leaves_reservation(&self, charge: &Charge, read: &Charge) -> bool {
-        let is_cut_off = charge.node == self.node
-            && charge.sum.is_none()
+    fn cuts_off(&self, charge: &Charge) -> bool {
+        charge.node == self.node
             && charge.begin_us <= self.time.end
-            && self.time.start <= charge.end_us;
-        is_cut_off && read.begin_us <= charge.end_us + RESERVATION_US
+            && self.time.start <= charge.end_us
     }
+}
+
+/// Returns whether a read may count the reservation of a payment that got no decision. Without
+/// `kills`, any fault may have ended that payment.
+fn may_be_reserved(charge: &Charge, read: &Charge, kills: Option<&[Kill]>) -> bool {
+    charge.sum.is_none()
+        && read.begin_us <= charge.end_us + RESERVATION_US
+        && kills.is_none_or(|kills| kills.iter().any(|kill| kill.cuts_off(charge)))
 }
 
 /// Returns the periods in which a clock was wrong. A node needs a moment to detect that.
@@ -46,7 +52,7 @@ fn wrong_times(records: &[Record]) -> Vec<Range<u64>> {
     periods
 }
 
-pub fn check(records: &[Record], kept: &Kept, kills: &[Kill], checks: &mut CheckResult) {
+pub fn check(records: &[Record], kept: &Kept, kills: Option<&[Kill]>, checks: &mut CheckResult) {
     let mut cards: BTreeMap<u64, Vec<&Charge>> = BTreeMap::new();
     for record in records {
         if let Record::Charge(charge) = record {
@@ -74,7 +80,7 @@ pub fn check(records: &[Record], kept: &Kept, kills: &[Kill], checks: &mut Check
                     && charge.end_us < complete_us
                     && (is_long || read.end_us < charge.begin_us + COUNTED_US)
                     && has_right_time(charge);
-                let is_reserved = kills.iter().any(|kill| kill.leaves_reservation(charge, read));
+                let is_reserved = may_be_reserved(charge, read, kills);
                 let most =
                     u64::from((*may_count || is_reserved) && charge.position != read.position);
                 let least = u64::from(is_due).min(most);

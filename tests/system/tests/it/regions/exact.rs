@@ -109,14 +109,64 @@ fn a_limit_holds_across_a_region_and_every_doubt_is_marked() {
         .with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", "2000")
         .with("VERDICT_WINDOWS_PARTIAL_AFTER_MS", "6000");
     let cluster = Regions::start(layout);
-    cluster.apply(&[("flows/pay.yaml", FLOW), ("rules/limits.yaml", RULES)]);
+    let by_default = RULES.replace(", exact", "");
+    cluster.apply(&[("flows/pay.yaml", FLOW), ("rules/limits.yaml", &by_default)]);
     wait_exact(&cluster, &EU);
     exactly_the_limit_passes(&cluster);
+
+    // With the word, a partial decision says `windows_inexact` too.
+    cluster.apply(&[("flows/pay.yaml", FLOW), ("rules/limits.yaml", RULES)]);
     retries_add_nothing_and_other_regions_add_their_part(&cluster);
     operators_see_windows_and_members(&cluster);
     a_drain_keeps_the_region_exact(&cluster);
     a_dead_home_marks_decisions_and_loses_nothing(&cluster);
     a_removal_moves_the_homes(&cluster);
+}
+
+/// Starts three nodes with default settings, and with rules that lack the word `exact`.
+fn start_with_defaults() -> Regions {
+    let cluster =
+        Regions::start(Layout::near(&["a", "b", "c"].map(|zone| Place::voter("eu", zone))));
+    let rules = RULES.replace(", exact", "");
+    cluster.apply(&[("flows/pay.yaml", FLOW), ("rules/limits.yaml", &rules)]);
+    wait_exact(&cluster, &EU);
+    cluster
+}
+
+#[test]
+#[ignore = "long: 12,800 tries, which need idle cores"]
+fn exactly_the_limit_passes_in_200_bursts_by_default() {
+    let cluster = start_with_defaults();
+
+    for burst in 0..200 {
+        let decisions = try_in_parallel(&cluster, &EU, &format!("burst-{burst}"));
+        let marked = decisions.iter().filter(|decision| decision["degraded"] != json!([])).count();
+        assert_eq!(count_approved(&decisions), LIMIT, "burst {burst} has {marked} marked tries");
+    }
+}
+
+#[test]
+#[ignore = "long: a restart and a join under traffic, which need idle cores"]
+fn planned_work_marks_no_decision_by_default() {
+    let cluster = start_with_defaults();
+    let is_done = AtomicBool::new(false);
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for number in (0..100_000).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                let decision =
+                    cluster.decide(number % 2 + 1, "pay", &body(&format!("card-{number}")));
+                assert_eq!(decision["degraded"], json!([]), "{decision}");
+            }
+        });
+
+        cluster.stop(3);
+        cluster.start_again(3);
+        wait_exact(&cluster, &EU);
+        let joined = cluster.add(Place::learner("eu", "a"));
+        wait_exact(&cluster, &[1, 2, 3, joined]);
+        is_done.store(true, Ordering::Relaxed);
+    });
 }
 
 fn exactly_the_limit_passes(cluster: &Regions) {
@@ -205,11 +255,9 @@ fn drain_under_traffic(cluster: &Regions) {
         is_done.store(true, Ordering::Relaxed);
         client.join().unwrap()
     });
-    assert!(decisions.iter().any(|(_, decision)| !is_inexact(decision)), "all are marked");
     for (earlier, (node, decision)) in decisions.iter().enumerate() {
-        if !is_inexact(decision) {
-            assert_eq!(cluster.record(*node, decision)["windows"][0]["value"], earlier);
-        }
+        assert!(!is_inexact(decision), "{decision}");
+        assert_eq!(cluster.record(*node, decision)["windows"][0]["value"], earlier);
     }
     let count = decisions.len() as u64;
     assert_eq!(probe(cluster, 2, &card), Some((count, count * 10)));

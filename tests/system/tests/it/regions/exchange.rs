@@ -56,7 +56,9 @@ fn wait_partial(cluster: &Regions, id: u64, flow: &str, is_partial: bool) -> Jso
     let is_settled = |decision: &Json| {
         // A durable flow has this mark until its node has found another holder for its replica.
         let lacks_replica = decision["degraded"][0] == "not_replicated";
-        decision["windows"]["partial"] == is_partial && !lacks_replica
+        // The homes confirm a member that is back a moment after its batch.
+        let lacks_home = decision["degraded"][0] == "windows_inexact";
+        decision["windows"]["partial"] == is_partial && !lacks_replica && !lacks_home
     };
     let decision = eventually(|| probe(cluster, id, flow, "any"), is_settled);
     let degraded = if is_partial { json!(["windows_partial"]) } else { json!([]) };

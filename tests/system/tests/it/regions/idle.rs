@@ -82,7 +82,7 @@ fn wait_for_unmarked_declines(cluster: &Regions) {
 #[test]
 fn idle_members_do_little_and_their_windows_stay_complete() {
     let places = ["a", "b", "c"].map(|zone| Place::voter("eu", zone));
-    // A pause of the machine must mark no decision. These settings do not change the rates.
+    // A pause of the machine must mark no decision. These settings only slow the claims of homes.
     let layout = Layout::near(&places)
         .with("VERDICT_WINDOWS_PARTIAL_AFTER_MS", "8000")
         .with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", "2000");
@@ -99,7 +99,7 @@ fn idle_members_do_little_and_their_windows_stay_complete() {
     cluster.decide(1, "pay", &json!({ "input": { "card": "one" } }));
     wait_for_unmarked_declines(&cluster);
 
-    // The claims were paused until now.
+    // The word `exact` keeps the counts.
     apply_window(&cluster, r#"window_count("1h", card, exact)"#);
     wait_for_unmarked_declines(&cluster);
 }
