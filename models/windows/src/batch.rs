@@ -8,14 +8,12 @@ use verdict_rules::window::{Bucket, Distinct};
 
 use crate::marks::Marks;
 use crate::series::{Cell, Kind};
-use crate::{COVERAGE_BYTES_MAX, Request, Scope, Settled};
+use crate::{COVERAGE_BYTES_MAX, NodeId, Request, Scope, Settled};
 
 /// Maximum scopes that a cursor lists as withheld.
 pub const WITHHELD_MAX: usize = 4_096;
 /// Maximum series and requests that one batch covers, sent or withheld.
 pub const ITEMS_MAX: usize = 8_192;
-/// The same without the entry that has the offsets.
-pub const CHANGES_MAX: usize = ITEMS_MAX - 1;
 /// Encoded size of a request in bytes.
 pub const REQUEST_BYTES: usize = 34;
 /// Encoded size of a kind of series in bytes, at most.
@@ -58,6 +56,12 @@ impl Cursor {
     #[must_use]
     pub fn lacks(&self, scope: Scope) -> bool {
         self.withheld.contains(&scope)
+    }
+
+    /// Returns the scopes of which the origin has left out something.
+    #[must_use]
+    pub fn withheld(&self) -> &[Scope] {
+        &self.withheld
     }
 
     pub(crate) fn is_valid(&self) -> bool {
@@ -126,6 +130,10 @@ pub struct Batch {
     /// Parts that the origin evicted before the receiver had their last change.
     pub(crate) lost: Marks,
     pub(crate) coverage: Option<Arc<[u8]>>,
+    /// The offset in the origin's journal before which the receiver then has all events.
+    pub(crate) offset: Option<u64>,
+    /// The removed origins whose parts the buckets replace, and for each whether its counts are rebuilt.
+    pub(crate) adopted: Vec<(NodeId, bool)>,
 }
 
 impl Batch {
@@ -140,19 +148,22 @@ impl Batch {
             requests: Vec::new(),
             lost: Marks::default(),
             coverage: None,
+            offset: None,
+            adopted: Vec::new(),
         }
     }
 
-    /// Returns whether the batch has no series, request, eviction or coverage.
+    /// Returns whether the batch has no series, request, eviction, adoption or coverage.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.deltas.len() + self.requests.len() + self.lost.len() == 0 && self.coverage.is_none()
+        self.deltas.len() + self.requests.len() + self.lost.len() + self.adopted.len() == 0
+            && self.coverage.is_none()
     }
 
-    /// Returns whether the batch may be a page of a transfer, whose end visits every series.
+    /// Returns whether the batch may be a page of a transfer or an adoption, whose end visits every series.
     #[must_use]
     pub const fn may_be_transfer(&self) -> bool {
-        self.begins_transfer || self.from.is_in_backlog()
+        self.begins_transfer || self.from.is_in_backlog() || !self.adopted.is_empty()
     }
 
     /// Returns the requests that the batch announces.
@@ -164,12 +175,13 @@ impl Batch {
     /// Returns an estimate of the size in bytes in bincode's standard encoding.
     #[must_use]
     pub fn size(&self) -> usize {
-        8 + self.from.size()
+        10 + self.from.size()
             + self.to.size()
             + KIND_BYTES * self.kinds.len()
             + self.deltas.iter().map(Delta::size).sum::<usize>()
             + REQUEST_BYTES * self.requests.len()
             + 20 * self.lost.len()
+            + 10 * (self.adopted.len() + usize::from(self.offset.is_some()))
             + self.coverage.as_ref().map_or(0, |coverage| coverage.len())
     }
 

@@ -30,9 +30,6 @@ impl Scope {
     /// The scope of series whose names only this node can compute. No batch carries them.
     pub const LOCAL: Self = Self(0);
 
-    /// The scope of other nodes' request ids, which a store keeps without their flows.
-    pub const REQUESTS: Self = Self::reserved(5);
-
     /// Returns a key for a number that a store keeps beside those of flows.
     pub(crate) const fn reserved(id: u64) -> Self {
         Self(id)

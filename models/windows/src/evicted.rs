@@ -59,9 +59,16 @@ impl Evicted {
 
     /// Returns the marks for a reader without the names.
     pub fn marks(&self) -> Marks {
+        let mut all = self.early_marks();
+        self.ended.iter().for_each(|mark| all.raise(mark));
+        all
+    }
+
+    /// Returns the same for the series whose window had not ended.
+    pub fn early_marks(&self) -> Marks {
         let mut all = self.unnamed.clone();
-        let named = self.generations.iter().flat_map(|it| it.marks.iter());
-        named.chain(self.ended.iter()).for_each(|mark| all.raise(mark));
+        let named = self.generations.iter().flat_map(|generation| generation.marks.iter());
+        named.for_each(|mark| all.raise(mark));
         all
     }
 }

@@ -51,5 +51,5 @@ pub use event::{
 };
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
-pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};
-pub use store::{ReplicaScan, RestoredParts, SentOffsets, UnitTag, Usage};
+pub use store::{Frozen, OwnSeries, SettledOf, Snapshot, SnapshotError, WindowStore};
+pub use store::{RESTORED_ORIGINS, ReplicaScan, RestoredParts, UnitTag, Usage};

@@ -15,17 +15,8 @@ const CHUNK_ENTRIES: usize = 1_024;
 /// The origin of a first decision in an inherited journal. After a restore, a member can have its node's id.
 const INHERITED_ORIGIN: NodeId = 0;
 
-/// The origin of a request that came with restored counts.
-pub const RESTORED_ORIGIN: NodeId = 1 << 60;
-
-/// The origin of a decision that its node has lost with its counts. A relay may name it again.
+/// The origin of a decision that its node has lost with its counts.
 const FORGOTTEN_ORIGIN: NodeId = 1 << 61;
-
-/// Set in the stored origin of a request that came with the counts of a removed member.
-const RELAYED_BIT: NodeId = 1 << 62;
-
-/// Maximum entries that one page of a relay visits, which bounds the time under the store's lock.
-const RELAY_VISITS_MAX: u64 = 65_536;
 
 /// The first decision that another node made for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +25,6 @@ pub struct FirstDecision {
     pub origin: NodeId,
     /// Its id.
     pub decision: u128,
-    /// Whether only a relay has named it, so that its record may be lost or inherited.
-    pub is_relayed: bool,
 }
 
 impl FirstDecision {
@@ -196,60 +185,12 @@ impl Requests {
         }
 
         // An heir can respond with the record, which a removed member cannot.
-        let is_heir = |known: Request, known_origin: NodeId| {
-            known == request && known_origin & !origin & RELAYED_BIT != 0
-        };
         let is_news = self.other(request.hash).is_none_or(|(known, known_origin)| {
-            replaces(request, known, options) || is_heir(known, known_origin)
+            replaces(request, known, options) || (known == request && known_origin != origin)
         });
         if is_news {
             self.others.push(request, origin, options.requests_max);
         }
-    }
-
-    /// Adds a request of a removed origin that another member has passed on.
-    pub fn add_relayed(&mut self, request: Request, origin: NodeId, options: &StoreOptions) {
-        if self.others.get(request.hash) != Some((request, FORGOTTEN_ORIGIN)) {
-            self.add_other(request, origin | RELAYED_BIT, options);
-        }
-    }
-
-    /// Returns the requests of all nodes.
-    pub fn all(&self) -> impl Iterator<Item = Request> {
-        let own = self.own.entries().map(|(request, _)| request);
-        let others = self.others.entries().filter_map(|(request, _)| self.other(request.hash));
-
-        own.chain(others.map(|(request, _)| request))
-    }
-
-    /// Returns the restored requests that this node has not announced, newest first.
-    pub fn unannounced(&self) -> impl Iterator<Item = Request> {
-        let is_unannounced = |(request, origin): &(Request, NodeId)| {
-            *origin == RESTORED_ORIGIN | RELAYED_BIT && self.own.get(request.hash).is_none()
-        };
-        self.others.entries().rev().filter(is_unannounced).map(|(request, _)| request)
-    }
-
-    /// Returns a page of an origin's requests, and the position of the next page.
-    pub fn page_of(
-        &self,
-        origin: NodeId,
-        from: u64,
-        requests_max: usize,
-    ) -> (Vec<Request>, Option<u64>) {
-        let from = from.max(self.others.start);
-        let mut page = Vec::new();
-
-        for position in from.. {
-            let Some((request, known_origin)) = self.others.at(position) else { break };
-            if page.len() == requests_max || position - from == RELAY_VISITS_MAX {
-                return (page, Some(position));
-            }
-            if known_origin & !RELAYED_BIT == origin {
-                page.push(request);
-            }
-        }
-        (page, None)
     }
 
     /// Adds a request whose record this node has, although it has not announced it.
@@ -280,10 +221,7 @@ impl Requests {
 
     pub fn first(&self, hash: u128, now: TimestampMs, request_ms: u64) -> Option<FirstDecision> {
         let (Request { decision, .. }, origin) = self.other(hash)?;
-        let is_relayed = origin & RELAYED_BIT != 0;
-
-        let first = FirstDecision { origin: origin & !RELAYED_BIT, decision, is_relayed };
-        is_remembered(decision, now, request_ms).then_some(first)
+        is_remembered(decision, now, request_ms).then_some(FirstDecision { origin, decision })
     }
 
     pub fn own(&self, hash: u128, now: TimestampMs, request_ms: u64) -> Option<u128> {
@@ -316,6 +254,16 @@ impl Requests {
     pub fn forget_other(&mut self, hash: u128, options: &StoreOptions) {
         if let Some((request, _)) = self.other(hash) {
             self.others.push(request, FORGOTTEN_ORIGIN, options.requests_max);
+        }
+    }
+
+    /// Forgets the requests of an origin that no heir has announced.
+    pub fn forget_origin(&mut self, origin: NodeId) {
+        for chunk in &mut self.others.chunks {
+            if chunk.iter().any(|(_, known)| *known == origin) {
+                let entries = Arc::make_mut(chunk).iter_mut().filter(|(_, known)| *known == origin);
+                entries.for_each(|(_, known)| *known = FORGOTTEN_ORIGIN);
+            }
         }
     }
 

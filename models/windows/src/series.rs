@@ -238,6 +238,18 @@ impl Series {
         }
     }
 
+    /// Removes and returns the slots of a part, but keeps its settled tickets.
+    pub fn take_slots(&mut self, part: Part) -> Vec<Slot> {
+        self.slots.drain(self.range(part)).collect()
+    }
+
+    /// Adds a bucket to the own part, whose sequence number the caller has advanced.
+    pub fn merge_own(&mut self, place: i64, bucket: &Bucket) {
+        let mut merged = self.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(self.measure);
+        merged.merge(bucket);
+        self.put(Slot { place, stamp: Stamp::new(OWN, self.sequence), cell: Cell::of(merged) });
+    }
+
     pub fn remove_part(&mut self, part: Part) {
         self.slots.drain(self.range(part));
         if let Some(settled) = &mut self.settled {

@@ -4,12 +4,12 @@
 //! batches and snapshots see whole changes in one order. The journal writes one record at a time
 //! anyway, and a page of a batch is small.
 
+mod adoption;
 mod ending;
 mod erasure;
 mod exchange;
 mod offsets;
 mod own;
-mod relay;
 mod replicas;
 mod restore;
 mod retries;
@@ -26,11 +26,10 @@ use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowReading, WindowSeries};
 
+pub use adoption::Frozen;
 pub use erasure::UnitTag;
-pub use offsets::SentOffsets;
-pub use relay::{Relay, RelayCursor};
 pub use replicas::ReplicaScan;
-pub use restore::RestoredParts;
+pub use restore::{RESTORED_ORIGINS, RestoredParts};
 pub use room::Usage;
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
 
@@ -74,6 +73,9 @@ struct Progress {
     /// The own coverage, with the sequence number of its last change.
     coverage: Option<(u64, Arc<[u8]>)>,
     note: Vec<u8>,
+    /// The removed origins that have an heir. A snapshot has them after its shards.
+    #[serde(skip)]
+    adopted: BTreeMap<NodeId, adoption::Adopted>,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +89,8 @@ struct State {
     recent: RecentEvents,
     /// The offset in the journal before which the own parts have all events, and after which none.
     offset: Option<u64>,
+    /// Whether a part is moving into the own one, so that batches must wait.
+    is_adopting: bool,
     /// The state at the instant of the snapshot in progress.
     saved: Option<(Progress, Requests)>,
 }

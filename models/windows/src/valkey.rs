@@ -7,6 +7,7 @@
 mod attempts;
 mod buckets;
 mod content;
+mod generation;
 mod labels;
 mod local;
 mod migrations;
@@ -21,8 +22,9 @@ use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
 
-use crate::{Event, EventValue, UnitTag};
+use crate::{Event, EventValue, Frozen, UnitTag};
 pub use content::{Content, Folded, Parts};
+pub use generation::{Earlier, Generation};
 pub use outbox::{Outbox, Placed};
 pub use tail::Encoded;
 
@@ -219,6 +221,26 @@ impl Entry {
     #[must_use]
     pub const fn is_erasure(&self) -> bool {
         self.events.is_empty() && self.source.id != MARK_ID
+    }
+
+    /// Returns whether it has an event in a frozen bucket.
+    #[must_use]
+    pub fn has_frozen(&self, frozen: Frozen) -> bool {
+        self.events.iter().any(|event| frozen.has_event(event.span, event.at(&self.source)))
+    }
+
+    /// Returns the entry without its events in frozen buckets; `None` if it had no others.
+    #[must_use]
+    pub fn without_frozen(&self, frozen: Frozen) -> Option<Self> {
+        let mut rest = self.clone();
+        rest.events.retain(|event| !frozen.has_event(event.span, event.at(&self.source)));
+        (!rest.events.is_empty() || self.events.is_empty()).then_some(rest)
+    }
+
+    /// Returns whether it has an event of a window over `ever`.
+    #[must_use]
+    pub fn is_for_ever(&self) -> bool {
+        self.events.iter().any(|event| event.span.is_ever())
     }
 
     /// Returns the time of its newest event minus that of its receipt; 0 for an erasure.

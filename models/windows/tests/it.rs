@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
+#[path = "it/adoption.rs"]
+mod adoption;
 #[path = "it/batches.rs"]
 mod batches;
 #[path = "it/convergence.rs"]

@@ -8,10 +8,9 @@ use std::sync::atomic::Ordering;
 
 use verdict_config::TimestampMs;
 
-use super::offsets::{OFFSETS_HASH, SentOffsets};
 use super::replicas::{away_member, temporary_origin};
 use super::{Peer, Progress, State, WindowStore};
-use crate::batch::{CHANGES_MAX, Delta, KIND_BYTES, REQUEST_BYTES, WITHHELD_MAX};
+use crate::batch::{Delta, ITEMS_MAX, KIND_BYTES, REQUEST_BYTES, WITHHELD_MAX};
 use crate::marks::{Mark, NEVER};
 use crate::series::{Kind, OWN, Part, Series, Slot, Stamp};
 use crate::{Applied, Batch, BatchError, Cursor, NodeId, Origin, Request, Scope};
@@ -26,15 +25,15 @@ enum Item {
 }
 
 /// A batch that is being built.
-pub(super) struct Page<'a> {
-    pub batch: Batch,
-    pub allows: &'a dyn Fn(Scope) -> bool,
-    pub bytes: usize,
+struct Page<'a> {
+    batch: Batch,
+    allows: &'a dyn Fn(Scope) -> bool,
+    bytes: usize,
 }
 
 impl Page<'_> {
     /// Returns whether the receiver gets a scope, and notes one that it does not get.
-    pub fn admits(&mut self, scope: Scope) -> bool {
+    fn admits(&mut self, scope: Scope) -> bool {
         let withheld = &mut self.batch.to.withheld;
         let Err(index) = withheld.binary_search(&scope) else { return false };
         let is_allowed = (self.allows)(scope);
@@ -44,8 +43,8 @@ impl Page<'_> {
         is_allowed
     }
 
-    /// Adds the buckets of a part whose version is beyond what the receiver has completely.
-    pub fn push_series(&mut self, name: u128, series: &Series, part: Part) {
+    /// Adds the buckets of the own part whose version is beyond what the receiver has completely.
+    fn push_series(&mut self, name: u128, series: &Series) {
         let kinds = &mut self.batch.kinds;
         let kind = kinds.iter().position(|kind| *kind == series.kind()).unwrap_or_else(|| {
             self.bytes += KIND_BYTES;
@@ -54,7 +53,7 @@ impl Page<'_> {
         });
         let (newest, complete) =
             (series.span.bucket_of(TimestampMs(series.last_ms)), self.batch.to.complete);
-        let changed = series.part(part).iter().filter(|slot| slot.stamp.version() > complete);
+        let changed = series.part(OWN).iter().filter(|slot| slot.stamp.version() > complete);
         let delta = Delta {
             name,
             // A batch has at most `ITEMS_MAX` kinds.
@@ -62,7 +61,7 @@ impl Page<'_> {
             last_ms: series.last_ms,
             missing_until_ms: Some(series.missing_until_ms).filter(|until| *until != NEVER),
             cells: changed.map(|slot| (newest.abs_diff(slot.place), slot.cell.clone())).collect(),
-            settled: series.settled(part).cloned().map(Box::new),
+            settled: series.settled(OWN).cloned().map(Box::new),
         };
         self.bytes += delta.size();
         self.batch.deltas.push(delta);
@@ -122,10 +121,9 @@ impl WindowStore {
         self.share(state);
         let mut batch = self.next_page(state, from, allows, bytes_max);
 
-        // A heartbeat leaves the offsets as they are, but the last page of a backlog may be empty too.
-        let ends_backlog = batch.is_end && from.is_in_backlog();
-        if let Some(offset) = state.offset.filter(|_| !batch.is_empty() || ends_backlog) {
-            SentOffsets { all_before: offset, none_from: offset }.add_to(&mut batch);
+        // A heartbeat leaves the offset as it is, but the last page of a backlog may be empty too.
+        if batch.is_end && (!batch.is_empty() || from.is_in_backlog()) {
+            batch.offset = state.offset;
         }
         batch
     }
@@ -150,11 +148,16 @@ impl WindowStore {
             to: Cursor { epoch: progress.epoch, ..start },
             begins_transfer,
             lost: progress.evicted.after(complete),
+            adopted: state.adoptions_after(complete),
             ..Batch::empty()
         };
+        if state.is_adopting {
+            return batch;
+        }
+
         let mut page = Page { batch, allows, bytes: 0 };
         for (covered, (sequence, item)) in state.items_after(paged).enumerate() {
-            if covered == CHANGES_MAX || page.bytes >= bytes_max.max(1) {
+            if covered == ITEMS_MAX || page.bytes >= bytes_max.max(1) {
                 return page.batch;
             }
             self.push_item(&mut page, &item);
@@ -174,13 +177,11 @@ impl WindowStore {
                 if let Some(series) = self.shard(name).get(name)
                     && page.admits(series.scope)
                 {
-                    page.push_series(name, &series, OWN);
+                    page.push_series(name, &series);
                 }
             }
             Item::Request(request, scope) => {
-                // A receiver lacks no counts without these, so its cursor does not list them.
-                let is_refused = scope == Scope::REQUESTS && !(page.allows)(scope);
-                if !is_refused && page.admits(scope) {
+                if page.admits(scope) {
                     page.bytes += REQUEST_BYTES;
                     page.batch.requests.push(request);
                 }
@@ -212,24 +213,22 @@ impl WindowStore {
             Some(peer) => batch.from == peer.cursor,
             None => batch.from == Cursor::default() && batch.begins_transfer,
         };
-        if !is_next {
+        if !is_next || state.progress.adopted.contains_key(&origin) {
             return Err(BatchError::OutOfOrder);
         }
         let mut peer = state.progress.take_peer(origin)?;
         self.remove_origin(state, temporary_origin(origin));
-        peer.follow_sent(batch);
+        if let Some(offset) = batch.offset {
+            peer.set_sent(offset);
+        }
         if batch.begins_transfer {
             peer.transfers += 1;
             peer.is_rebuilding = true;
             self.replace_coverage(&mut peer, None);
         }
         self.mark_lost(batch);
-        for delta in &batch.deltas {
-            if let Some(kind) = batch.kinds.get(usize::from(delta.kind)) {
-                self.apply_delta(state, &mut peer, delta, *kind, now);
-            }
-        }
-        for request in batch.requests.iter().filter(|request| request.hash != OFFSETS_HASH) {
+        self.apply_deltas(state, &mut peer, batch, now);
+        for request in &batch.requests {
             state.requests.add_other(*request, origin, &self.options);
         }
         if batch.is_end && std::mem::take(&mut peer.is_rebuilding) && peer.transfers > 1 {
@@ -241,22 +240,31 @@ impl WindowStore {
         peer.cursor.clone_from(&batch.to);
         let is_rebuilding = peer.is_rebuilding;
         state.progress.peers.insert(origin, peer);
+        if batch.is_end {
+            self.finish_adoptions(state, batch);
+        }
         self.received.fetch_add(u64::from(!batch.is_empty()), Ordering::Relaxed);
         let (series, doubles) = (batch.deltas.len(), state.requests.doubles.len());
         Ok(Applied { is_end: batch.is_end, is_rebuilding, series, doubles })
     }
 
-    pub(super) fn apply_delta(
-        &self,
-        state: &mut State,
-        peer: &mut Peer,
-        delta: &Delta,
-        kind: Kind,
-        now: TimestampMs,
-    ) {
-        self.change_series(state, delta.name, kind, now, |_, series| {
-            Self::put_delta(series, peer, delta, kind)
+    fn apply_deltas(&self, state: &mut State, peer: &mut Peer, batch: &Batch, now: TimestampMs) {
+        // The old coverage does not show a rebuild, and only the last page has the new one.
+        let begins_rebuild = batch.adopted.iter().any(|(origin, is_rebuilt)| {
+            *is_rebuilt && !state.progress.adopted.contains_key(origin)
         });
+        if begins_rebuild && !batch.is_end {
+            self.replace_coverage(peer, None);
+        }
+
+        let replaced = state.parts_replaced_by(batch);
+        for delta in &batch.deltas {
+            let Some(&kind) = batch.kinds.get(usize::from(delta.kind)) else { continue };
+            self.change_series(state, delta.name, kind, now, |_, series| {
+                replaced.iter().for_each(|part| drop(series.take_slots(*part)));
+                Self::put_delta(series, peer, delta, kind);
+            });
+        }
     }
 
     fn put_delta(series: &mut Series, peer: &mut Peer, delta: &Delta, kind: Kind) {
@@ -286,7 +294,7 @@ impl WindowStore {
         }
     }
 
-    pub(super) fn mark_lost(&self, batch: &Batch) {
+    fn mark_lost(&self, batch: &Batch) {
         if batch.lost.len() == 0 {
             return;
         }
@@ -307,12 +315,13 @@ impl WindowStore {
         }
     }
 
-    /// Returns the other origins from which the store has applied a batch, ascending.
+    /// Returns the other origins that have a part of their own in the store, ascending.
     #[must_use]
     pub fn origins(&self) -> Vec<NodeId> {
         let state = self.state.lock();
         let origins = state.progress.peers.keys().copied();
-        origins.filter(|origin| away_member(*origin).is_none()).collect()
+        let members = origins.filter(|origin| away_member(*origin).is_none());
+        members.filter(|origin| !state.progress.adopted.contains_key(origin)).collect()
     }
 
     /// Returns the time of the newest event of a scope that has arrived from an origin. It may be up

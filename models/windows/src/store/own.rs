@@ -8,7 +8,7 @@ use verdict_rules::window::{WindowMeasure, WindowSeries, WindowSpan};
 use super::{State, WindowStore};
 use crate::marks::{ALL_WINDOWS, Mark, NEVER};
 use crate::requests::Announcement;
-use crate::series::{Cell, Kind, OWN, Part, Series, Slot, Stamp};
+use crate::series::{Kind, OWN, Part, Series, Slot, Stamp};
 use crate::{COVERAGE_BYTES_MAX, Change, Event, EventValue, FirstDecision, Scope};
 
 impl WindowStore {
@@ -116,10 +116,7 @@ impl WindowStore {
             series.missing_until_ms = series.missing_until_ms.max(dropped_ms);
             series.last_ms = series.last_ms.max(newest_ms);
             for (place, bucket) in events.buckets() {
-                let mut merged = series.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(measure);
-                merged.merge(bucket);
-                let stamp = Stamp::new(OWN, series.sequence);
-                series.put(Slot { place, stamp, cell: Cell::of(merged) });
+                series.merge_own(place, bucket);
             }
         });
     }

@@ -1,7 +1,7 @@
 //! The temporary part of a member that is away, with events from the replicas of its journals.
 //!
 //! The member backfills the same events when it returns. So its next batch drops this part, and no
-//! batch, relay or restore passes the part on.
+//! batch or restore passes the part on.
 
 use verdict_config::TimestampMs;
 use verdict_rules::window::WindowSeries;

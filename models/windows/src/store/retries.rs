@@ -4,12 +4,9 @@ use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::WindowReading;
 
 use super::WindowStore;
-use crate::requests::{Announcement, RESTORED_ORIGIN};
+use crate::requests::Announcement;
 use crate::series::{Cell, OWN, Slot, View};
 use crate::{Origin, Query, Request, Scope};
-
-/// Maximum restored requests without a record that a node announces.
-const RECORDLESS_MAX: usize = 65_536;
 
 impl WindowStore {
     /// Returns origin and id of the first known decision for a request's hash, which may be an own one.
@@ -18,10 +15,7 @@ impl WindowStore {
         let (state, request_ms) = (self.state.lock(), self.options.request_ms);
         let own = state.requests.own(request, now, request_ms).map(|id| (Origin::Own, id));
         let other = state.requests.first(request, now, request_ms);
-        let other = other.map(|first| match first.origin {
-            RESTORED_ORIGIN => (Origin::Own, first.decision),
-            member => (Origin::Member(member), first.decision),
-        });
+        let other = other.map(|first| (Origin::Member(first.origin), first.decision));
         own.into_iter().chain(other).min_by_key(|(_, decision)| *decision)
     }
 
@@ -31,18 +25,6 @@ impl WindowStore {
         let state = &mut *self.state.lock();
         let announcement = Announcement { sequence: state.next_sequence(), scope };
         state.requests.add_missed(request, announcement, is_inherited, &self.options);
-    }
-
-    /// Makes batches announce the remaining restored requests. Call it after those with records.
-    pub fn announce_recordless(&self) {
-        let state = &mut *self.state.lock();
-        let requests: Vec<Request> = state.requests.unannounced().take(RECORDLESS_MAX).collect();
-
-        for request in requests.into_iter().rev() {
-            let sequence = state.next_sequence();
-            let announcement = Announcement { sequence, scope: Scope::REQUESTS };
-            state.requests.add_missed(request, announcement, false, &self.options);
-        }
     }
 
     /// Returns how many requests of one journal may be announced so, and still leave room for new ones.

@@ -58,6 +58,7 @@ impl Snapshot {
             encode_into(bytes, &(shard.len() as u64));
             bytes.extend_from_slice(&shard);
         }
+        encode_into(bytes, &self.saved.0.adopted);
     }
 
     /// Returns the own parts in the form of a single node without a window key. Marks of evictions
@@ -148,6 +149,10 @@ impl WindowStore {
                 let (name, series) = decode(part)?;
                 shard.restore(name, series);
             }
+        }
+        // The snapshots of earlier releases end here.
+        if !bytes.is_empty() {
+            progress.adopted = decode(&mut bytes)?;
         }
         if !bytes.is_empty() {
             return Err(SnapshotError("bytes too many".to_owned()));

@@ -1,6 +1,6 @@
 //! The requests that a fold has put into buckets, until the nodes have told each other of them.
 //!
-//! The newest few stay for a day. A restored journal has forgotten them, and takes them again.
+//! The newest few stay for a day, so that a late retry is marked.
 
 use serde::{Deserialize, Serialize};
 use verdict_config::time::DAY_MS;
@@ -53,17 +53,6 @@ impl Attempts {
     /// Returns whether the buckets have this request, from any time.
     pub fn has(&self, request: u64) -> bool {
         self.kept.binary_search_by_key(&request, |it| it.request).is_ok()
-    }
-
-    /// Returns whether the buckets have the entry with this id.
-    pub fn has_entry(&self, id: u64) -> bool {
-        self.kept.iter().any(|it| it.id == id)
-    }
-
-    /// Returns the earliest time at which another attempt of the same request may have arrived.
-    pub fn earlier_ms(&self, source: &Source) -> Option<i64> {
-        let index = self.kept.binary_search_by_key(&source.request?, |it| it.request).ok()?;
-        Some(self.kept[index].recorded_ms.saturating_sub_unsigned(ATTEMPTS_MS))
     }
 
     /// Keeps only the newest.

@@ -14,12 +14,11 @@ use super::{Entry, Source, StoredEvent, decode, migrations};
 use crate::marks::NEVER;
 use crate::series::{Cell, OWN, Series, Slot, Stamp, View};
 use crate::shard::{HashedMap, encode_into};
-use crate::{EventValue, Query};
+use crate::{EventValue, Frozen, Query};
 
 /// The age and the number of entries that a fold leaves in the tail, where a retry finds them.
 const YOUNG_MS: i64 = 1_000;
 const YOUNG_MAX: usize = 8;
-const CLOCK_SKEW_MS: i64 = 1_000;
 /// The first byte of compact buckets.
 const COMPACT: u8 = 2;
 
@@ -121,32 +120,6 @@ impl Folded {
         self.receipts.oldest_ms > received_ms
     }
 
-    /// Returns whether the buckets or their tail have a decision with a request id; `None` if the key
-    /// has forgotten the requests of its time.
-    #[must_use]
-    pub fn has_decision(&self, tail: &[Entry], decision: &Source) -> Option<bool> {
-        let is_in_tail = tail.iter().any(|entry| entry.source.id == decision.id);
-        if is_in_tail || self.attempts.has_entry(decision.id) {
-            return Some(true);
-        }
-
-        // A fold dates a request by its own node's clock, which may be behind.
-        let earliest_ms = decision.received_ms.saturating_sub(CLOCK_SKEW_MS);
-        (self.attempts.forgotten_ms < Some(earliest_ms)).then_some(false)
-    }
-
-    /// Returns the same for a label in a series.
-    #[must_use]
-    pub fn has_label(&self, tail: &[Entry], label: &Source, series: u128) -> Option<bool> {
-        let series = series as u64;
-        let mut of_label = tail.iter().filter(|entry| entry.source.id == label.id);
-
-        if of_label.any(|entry| entry.events.iter().any(|event| event.series == series)) {
-            return Some(true);
-        }
-        self.labels.has(label.id, series)
-    }
-
     fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![COMPACT];
         self.receipts.put(&mut bytes);
@@ -227,23 +200,14 @@ pub struct Content {
     folded: Arc<Folded>,
     entries: Vec<Entry>,
     has_reader: bool,
-    earlier_attempt_ms: Option<i64>,
-    unchecked_label_ms: Option<i64>,
 }
 
 impl Content {
     /// Keeps one attempt of each request and label, and none of the reader's own.
     #[must_use]
     pub fn new(folded: Arc<Folded>, mut entries: Vec<Entry>, reader: &Source) -> Self {
-        let unchecked_label_ms = folded.labels.drop_repeats(&mut entries).unchecked_ms;
-
+        folded.labels.drop_repeats(&mut entries);
         let mut entries = without_taken_out(entries);
-        let earlier_attempt_ms = (entries.iter().map(|entry| &entry.source))
-            .filter(|source| source.request.is_some() && source.request == reader.request)
-            .filter(|source| source.id != reader.id)
-            .map(|source| source.received_ms)
-            .chain(folded.attempts.earlier_ms(reader))
-            .min();
 
         let mut seen: HashedMap<u64, i64> = HashedMap::default();
         seen.extend(reader.request.map(|request| (request, reader.received_ms)));
@@ -259,25 +223,7 @@ impl Content {
         let has_reader = reader.request.is_some_and(|own| {
             folded.attempts.has(own) || entries.iter().any(|it| it.source.request == Some(own))
         });
-        Self { folded, entries, has_reader, earlier_attempt_ms, unchecked_label_ms }
-    }
-
-    /// Returns the earliest time at which the key may have got another attempt of the reader's request.
-    #[must_use]
-    pub const fn earlier_attempt_ms(&self) -> Option<i64> {
-        self.earlier_attempt_ms
-    }
-
-    /// Returns the time until which the key has forgotten the ids of its requests.
-    #[must_use]
-    pub fn forgotten_requests_ms(&self) -> Option<i64> {
-        self.folded.attempts.forgotten_ms
-    }
-
-    /// Returns the receipt of the newest label that arrived after the key had begun to forget labels.
-    #[must_use]
-    pub const fn unchecked_label_ms(&self) -> Option<i64> {
-        self.unchecked_label_ms
+        Self { folded, entries, has_reader }
     }
 
     /// Returns whether the values may have the reader's first attempt, or another request twice. The node
@@ -318,6 +264,18 @@ impl Content {
         series
     }
 
+    /// Returns the frozen buckets of a window.
+    #[must_use]
+    pub fn frozen_buckets(&self, query: Query, frozen: Frozen) -> WindowSeries {
+        let series = self.series(query);
+        let mut buckets = WindowSeries::new(series.span, series.measure);
+        for slot in series.slots().iter().filter(|slot| frozen.has_bucket(series.span, slot.place))
+        {
+            buckets.add_bucket(slot.place, slot.cell.to_bucket(series.measure));
+        }
+        buckets
+    }
+
     /// Returns whether any bucket has more events than that of the embedded store.
     #[must_use]
     pub fn exceeds(&self, query: Query, embedded: Option<&WindowSeries>) -> bool {
@@ -342,20 +300,18 @@ impl Content {
         self.read_with(query, &[], embedded, is_present)
     }
 
-    /// Returns the same with the events of `replicas`, which Valkey must not have.
+    /// Returns the same with further `parts`, whose events the key must not have.
     #[must_use]
     pub fn read_with(
         &self,
         mut query: Query,
-        replicas: &[WindowSeries],
+        parts: &[WindowSeries],
         embedded: Option<&WindowSeries>,
         is_present: bool,
     ) -> WindowReading {
         let mut series = self.series(query);
-        for (place, bucket) in replicas.iter().flat_map(WindowSeries::buckets) {
-            let mut sum = series.cell(OWN, place).unwrap_or(&Cell::EMPTY).to_bucket(series.measure);
-            sum.merge(bucket);
-            series.put(Slot { place, stamp: Stamp::new(OWN, 0), cell: Cell::of(sum) });
+        for (place, bucket) in parts.iter().flat_map(WindowSeries::buckets) {
+            series.merge_own(place, bucket);
         }
 
         for (place, bucket) in embedded.into_iter().flat_map(WindowSeries::buckets) {

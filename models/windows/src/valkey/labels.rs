@@ -1,5 +1,4 @@
-//! The labels that a key has counted. A restored journal has forgotten the newest ones, and takes them
-//! again when their sender repeats them.
+//! The labels that a key has counted, so that a label counts once if two journals have it.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,42 +11,29 @@ const KEPT_MAX: usize = 2_048;
 pub(super) struct Labels {
     /// A hash of each label and series, the oldest first.
     hashes: Vec<u64>,
-    /// The receipt of the newest label that may repeat a forgotten one.
-    pub unchecked_ms: Option<i64>,
+    /// An unused field of the stored layout.
+    reserved: Option<i64>,
 }
 
 impl Labels {
-    /// Drops the events of labels that are counted already, and returns the other labels.
-    pub fn drop_repeats(&self, entries: &mut Vec<Entry>) -> Self {
-        let may_have_forgotten = self.hashes.len() == KEPT_MAX;
-        let mut added = Self { hashes: Vec::new(), unchecked_ms: self.unchecked_ms };
-
+    /// Drops the events of labels that are counted already, and returns the hashes of the others.
+    pub fn drop_repeats(&self, entries: &mut Vec<Entry>) -> Vec<u64> {
+        let mut added = Vec::new();
         entries.retain_mut(|Entry { source, events }| {
             if !source.is_label() || events.is_empty() {
                 return true;
             }
 
-            let is_known = |hash| self.hashes.contains(&hash) || added.hashes.contains(&hash);
+            let is_known = |hash| self.hashes.contains(&hash) || added.contains(&hash);
             events.retain(|event| !is_known(source.id ^ event.series));
-            added.hashes.extend(events.iter().map(|event| source.id ^ event.series));
-
-            if may_have_forgotten && !events.is_empty() {
-                added.unchecked_ms = added.unchecked_ms.max(Some(source.received_ms));
-            }
+            added.extend(events.iter().map(|event| source.id ^ event.series));
             !events.is_empty()
         });
         added
     }
 
-    /// Returns whether a series has a label; `None` if that may be forgotten.
-    pub fn has(&self, id: u64, series: u64) -> Option<bool> {
-        let is_known = self.hashes.contains(&(id ^ series));
-        (is_known || self.hashes.len() < KEPT_MAX).then_some(is_known)
-    }
-
-    pub fn append(&mut self, newer: Self) {
-        self.hashes.extend(newer.hashes);
+    pub fn append(&mut self, newer: Vec<u64>) {
+        self.hashes.extend(newer);
         self.hashes.drain(..self.hashes.len().saturating_sub(KEPT_MAX));
-        self.unchecked_ms = newer.unchecked_ms;
     }
 }

@@ -1,9 +1,9 @@
-//! Batches: paging, resuming, regions, evictions, tickets, relays and invalid input.
+//! Batches: paging, resuming, regions, evictions, tickets and invalid input.
 
 use verdict_config::Value;
 use verdict_rules::window::{WindowFunction, WindowMeasure, WindowSpan};
 use verdict_windows::{
-    Batch, BatchError, Change, Cursor, Event, Origin, Query, RelayCursor, Scope, Settled, Ticket,
+    Batch, BatchError, Change, Cursor, Event, Origin, Query, Scope, Settled, Ticket,
 };
 
 use crate::support::{
@@ -136,50 +136,6 @@ fn coverage_arrives_after_the_events_before_it() {
     assert_eq!(two.coverage_of(Origin::Member(1)).as_deref(), Some(&b"filled"[..]));
     assert!(two.coverage_version() > version);
     assert!(catch_up(&two, 1, &one, 1)[0].is_empty(), "it is sent once");
-}
-
-#[test]
-fn relays_between_two_members_leave_both_with_the_newer_copy() {
-    let [removed, behind, ahead] = [1, 2, 3].map(store);
-    for member in [&behind, &ahead] {
-        count_one(&removed, 0, NOW);
-        catch_up(member, 1, &removed, PAGE_BYTES);
-    }
-
-    for (from, to) in [(&behind, &ahead), (&ahead, &behind)] {
-        let mut next = Some(RelayCursor::default());
-        while let Some(cursor) = next {
-            let page = from.relay(1, cursor, &|_| true, PAGE_BYTES).unwrap();
-            to.apply_relay(1, &page, NOW).unwrap();
-            assert!(to.relay(1, cursor, &|_| true, PAGE_BYTES).is_some(), "both may ask at once");
-            next = page.next;
-        }
-        assert_eq!(count(to, 0, NOW), (2, true));
-    }
-}
-
-#[test]
-fn the_parts_of_a_removed_origin_pass_from_node_to_node() {
-    let (removed, old, new, newest) = (store(1), store(2), store(3), store(4));
-    let keys = || (0..200).map(|key| key * 331);
-    keys().for_each(|key| count_one(&removed, key, NOW));
-    count_one(&old, 0, NOW);
-    catch_up(&old, 1, &removed, PAGE_BYTES);
-    assert_eq!(new.relay(1, RelayCursor::default(), &|_| true, 1), None);
-    for (from, to) in [(&old, &new), (&old, &new), (&new, &newest)] {
-        let mut next = Some(RelayCursor::default());
-        while let Some(cursor) = next {
-            let page = from.relay(1, cursor, &|_| true, 50).unwrap();
-            to.apply_relay(1, &decode(&encode(&page)).unwrap(), NOW).unwrap();
-            assert_eq!(page.withheld(), []);
-            next = page.next;
-        }
-        assert!(keys().all(|key| count(to, key, NOW) == (1, true)));
-    }
-    let refused = old.relay(1, RelayCursor::default(), &|_| false, PAGE_BYTES).unwrap();
-    assert_eq!(refused.withheld(), [payment()]);
-    old.forget(1);
-    assert_eq!((count(&old, 0, NOW).0, old.origins()), (1, vec![]));
 }
 
 #[test]

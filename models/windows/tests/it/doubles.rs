@@ -2,9 +2,7 @@
 
 use verdict_config::Value;
 use verdict_rules::window::WindowFunction;
-use verdict_windows::{
-    FirstDecision, Origin, RelayCursor, Request, Scope, StoreOptions, WindowStore,
-};
+use verdict_windows::{FirstDecision, Frozen, Origin, Request, StoreOptions, WindowStore};
 
 use crate::support::{
     NOW, PAGE_BYTES, after, catch_up, count, events, payment, query, record, snapshot_bytes, store,
@@ -40,7 +38,7 @@ fn only_the_later_nodes_take_their_event_out() {
     }
     record(&nodes[1], &events(0, NOW, 6), None);
     exchange();
-    let first = FirstDecision { origin: 0, decision: request(1, 0).decision, is_relayed: false };
+    let first = FirstDecision { origin: 0, decision: request(1, 0).decision };
     assert_eq!(nodes[2].first_decision(1, NOW), Some(first));
     assert_eq!(nodes[2].first_decision(1, after(DAY_MS + 1)), None);
     assert!(nodes[0].doubles(9).is_empty());
@@ -54,69 +52,28 @@ fn only_the_later_nodes_take_their_event_out() {
     assert!(nodes.iter().all(|node| values(node) == [3, 18, 5, 7, 3, 7]));
 }
 
-/// Passes on the origin 1, with at most ten request ids in a page.
-fn relay(source: &WindowStore, to: &WindowStore, allows: &dyn Fn(Scope) -> bool) {
-    let mut next = Some(RelayCursor::default());
-    while let Some(from) = next {
-        let page = source.relay(1, from, allows, 340).unwrap();
-        to.apply_relay(1, &page, NOW).unwrap();
-        next = page.next;
-    }
-}
-
 #[test]
-fn request_ids_pass_from_node_to_node_with_their_counts() {
-    let [removed, other, old, new, newest, abroad] = [1, 2, 3, 4, 5, 6].map(store);
-    for hash in 1..=25 {
-        record(&removed, &events(0, NOW, 1), Some(request(hash, 0)));
+fn after_a_rebuild_only_the_requests_with_a_record_are_known() {
+    for is_announced_first in [false, true] {
+        let [removed, heir, other] = [1, 2, 3].map(store);
+        for hash in [1, 2] {
+            record(&removed, &events(0, NOW, 1), Some(request(hash, 0)));
+        }
+        catch_up(&heir, 1, &removed, PAGE_BYTES);
+        catch_up(&other, 1, &removed, PAGE_BYTES);
+
+        for announces in [is_announced_first, !is_announced_first] {
+            if announces {
+                heir.announce_missed(payment(), request(1, 0), true);
+            } else {
+                heir.adopt(&[(1, Frozen::Nothing)], Vec::new(), Vec::new());
+            }
+            catch_up(&other, 2, &heir, PAGE_BYTES);
+        }
+
+        assert_eq!(other.first_decision(1, NOW).map(|first| first.origin), Some(2));
+        assert_eq!(other.first_decision(2, NOW), None);
     }
-    record(&other, &[], Some(request(26, 0)));
-    catch_up(&old, 1, &removed, PAGE_BYTES);
-    catch_up(&old, 2, &other, PAGE_BYTES);
-
-    // This retry overtakes the relay.
-    record(&new, &events(0, NOW, 1), Some(request(7, 5)));
-    relay(&old, &new, &|_| true);
-    assert_eq!(new.doubles(9), [request(7, 5).decision]);
-
-    relay(&new, &newest, &|_| true);
-    let first = FirstDecision { origin: 1, decision: request(1, 0).decision, is_relayed: true };
-    assert!((1..=25).all(|hash| newest.first_decision(hash, NOW) == Some(first)));
-    assert_eq!(newest.first_decision(26, NOW), None);
-
-    relay(&old, &abroad, &|scope| scope != Scope::REQUESTS);
-    assert_eq!(count(&abroad, 0, NOW), (25, true));
-    assert_eq!(abroad.first_decision(1, NOW), None);
-}
-
-#[test]
-fn an_heir_answers_for_a_request_whether_its_relay_comes_first_or_last() {
-    let [removed, heir, early, late] = [1, 2, 3, 4].map(store);
-    record(&removed, &events(0, NOW, 1), Some(request(1, 0)));
-    catch_up(&heir, 1, &removed, PAGE_BYTES);
-    heir.announce_missed(payment(), request(1, 0), true);
-
-    relay(&heir, &early, &|_| true);
-    for node in [&early, &late] {
-        catch_up(node, 2, &heir, PAGE_BYTES);
-        relay(&heir, node, &|_| true);
-        assert_eq!(node.first_decision(1, NOW).map(|first| first.origin), Some(2));
-    }
-}
-
-#[test]
-fn a_relay_does_not_make_a_double_of_the_replacement_of_a_lost_decision() {
-    let [removed, one, other] = [1, 2, 3].map(store);
-    record(&removed, &[], Some(request(1, 0)));
-    catch_up(&one, 1, &removed, PAGE_BYTES);
-    catch_up(&other, 1, &removed, PAGE_BYTES);
-
-    one.forget_first_decision(1);
-    record(&one, &events(0, NOW, 1), Some(request(1, 5)));
-    relay(&other, &one, &|_| true);
-
-    assert!(one.doubles(9).is_empty());
-    assert_eq!(one.first_decision(1, NOW), None);
 }
 
 #[test]

@@ -8,8 +8,8 @@ use verdict_config::time::DAY_MS;
 use verdict_config::{FieldType, Value};
 use verdict_rules::window::WindowFunction::{Count, Distinct, Last, Max, Stddev, Sum};
 use verdict_rules::window::{EVER_MS, WindowMeasure, WindowSpan};
-use verdict_windows::valkey::{Content, Entry, Folded, Parts, Source};
-use verdict_windows::{Event, EventValue, Query};
+use verdict_windows::valkey::{Content, Entry, Folded, Generation, Parts, Source};
+use verdict_windows::{Event, EventValue, Frozen, Query};
 
 use crate::support::*;
 
@@ -251,47 +251,21 @@ fn a_retry_learns_that_its_first_attempt_may_be_folded() {
 
 #[test]
 fn a_key_keeps_its_newest_requests_for_a_day() {
-    let find = |bytes: &[u8], request| {
-        let content = content(bytes, Some(request)).unwrap();
-        (content.earlier_attempt_ms().is_some(), content.forgotten_requests_ms())
-    };
+    let has =
+        |bytes: &[u8], request| content(bytes, Some(request)).unwrap().may_count_twice(i64::MAX);
     let mut bytes = vec![0; 10];
     for request in 1..=16 {
         fold_requests(&mut bytes, request..request + 1, request as i64 * 100_000);
     }
     fold_requests(&mut bytes, 0..0, 1_700_000);
-    assert_eq!([1, 16, 77].map(|it| find(&bytes, it)), [(true, None), (true, None), (false, None)]);
+    assert_eq!([1, 16, 77].map(|request| has(&bytes, request)), [true, true, false]);
 
-    // A request in the tail needs no room yet.
     append(&mut bytes, Source::new(17, Some(17), after(1_700_000).0), events(1, NOW, 1));
-    assert_eq!(find(&bytes, 17), (true, None));
-
     fold_requests(&mut bytes, 0..0, 1_800_000);
-    assert_eq!(find(&bytes, 1), (false, Some(after(160_000).0)));
-    assert!(find(&bytes, 2).0);
+    assert_eq!([1, 2, 17].map(|request| has(&bytes, request)), [false, true, true]);
 
     fold_requests(&mut bytes, 0..0, DAY_MS + 1_800_000);
-    assert_eq!(find(&bytes, 17), (false, Some(after(1_760_000).0)));
-}
-
-#[test]
-fn a_key_rules_a_decision_out_until_it_forgets_requests_of_that_time() {
-    let has = |bytes: &[u8], id, ms| {
-        let parts = Parts::split(bytes).unwrap();
-        let tail = Entry::decode_all(parts.tail).unwrap();
-        Folded::decode(parts.folded)
-            .unwrap()
-            .has_decision(&tail, &Source::new(id, None, after(ms).0))
-    };
-
-    let mut bytes = vec![0; 10];
-    fold_requests(&mut bytes, 1..13, 0);
-    assert_eq!([1, 12, 77].map(|id| has(&bytes, id, 0)), [Some(true), Some(true), Some(false)]);
-
-    fold_requests(&mut bytes, 13..41, 10_000);
-    fold_requests(&mut bytes, 0..0, 20_000);
-    assert_eq!([1, 77].map(|id| has(&bytes, id, 0)), [None, None]);
-    assert_eq!(has(&bytes, 77, 30_000), Some(false));
+    assert!(!has(&bytes, 17));
 }
 
 #[test]
@@ -346,42 +320,43 @@ fn a_repeated_label_counts_once_and_a_backfill_counts_each_record() {
 }
 
 #[test]
-fn a_key_shows_which_series_have_a_label() {
-    let label = |id| Source::new(id, None, NOW.0).of_record(after(-5));
-    let [counted, ..] = events(1, NOW, 1);
-    let has = |bytes: &[u8], id, series| {
-        let parts = Parts::split(bytes).unwrap();
-        let tail = Entry::decode_all(parts.tail).unwrap();
-        Folded::decode(parts.folded).unwrap().has_label(&tail, &label(id), series)
-    };
+fn a_new_generation_adds_the_frozen_buckets_of_the_old_one_to_its_refill() {
+    let frozen = Frozen::Until(after(-30_000).0);
+    let whole = store(1);
+    let mut old = vec![0; 10];
+    let mut new = vec![0; 10];
 
-    let mut bytes = vec![0; 10];
-    append(&mut bytes, label(1), events(1, NOW, 1));
-    let folded = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
+    // The first record has expired, and the last one is lost.
+    for (id, ms) in [(1, -40_000), (2, -29_500), (3, -10_000), (4, -5)] {
+        let events = events(1, after(ms), id);
+        let source = Source::new(id as u128, None, after(ms).0);
+        append_all(&mut old, source, &events);
+        if id < 4 {
+            record(&whole, &events, None);
+        }
 
-    for bytes in [&bytes, &folded] {
-        assert_eq!(has(bytes, 1, counted.series), Some(true));
-        assert_eq!(has(bytes, 1, counted.series ^ 0xff00), Some(false));
-        assert_eq!(has(bytes, 0xabc_0000, counted.series), Some(false));
+        let refilled = entries(source, &events).into_iter().filter(|_| [2, 3].contains(&id));
+        for entry in refilled.filter_map(|entry| entry.without_frozen(frozen)) {
+            let encoded = entry.encode();
+            new.extend([encoded.table, encoded.entry].concat());
+        }
+    }
+
+    for function in [Count, Sum, Max, Distinct, Last] {
+        let query = query(1, function, NOW);
+        let carried = content(&old, None).unwrap().frozen_buckets(query, frozen);
+        let reading = content(&new, None).unwrap().read_with(query, &[carried], None, false);
+        assert_eq!(reading, whole.read(query));
     }
 }
 
 #[test]
-fn a_key_that_has_forgotten_labels_reports_each_later_one() {
-    let mut bytes = vec![0; 10];
-    let add_labels = |bytes: &mut Vec<u8>, ids: std::ops::Range<u128>, at: i64| {
-        for id in ids {
-            let label = Source::new(id << 32, None, after(at).0).of_record(after(-500));
-            append_all(bytes, label, &events(1, NOW, 5)[..1]);
-        }
-        let in_tail = content(bytes, None).unwrap().unchecked_label_ms();
-
-        *bytes = Parts::split(bytes).unwrap().fold([1; 6], NOW).unwrap();
-        assert_eq!(content(bytes, None).unwrap().unchecked_label_ms(), in_tail);
-        in_tail
-    };
-
-    assert_eq!(add_labels(&mut bytes, 1..2_100, 1), None);
-    assert_eq!(add_labels(&mut bytes, 2_000..2_100, 2), None);
-    assert_eq!(add_labels(&mut bytes, 1..2, 3), Some(after(3).0));
+fn generations_are_bounded_and_report_the_frozen_buckets_that_they_drop() {
+    let mut generation = Generation::default();
+    for round in 1..=20 {
+        let (next, dropped) = generation.next(Frozen::Until(round), NOW);
+        assert!(next > generation);
+        assert_eq!(dropped, if round > 16 { Frozen::Until(round - 16) } else { Frozen::Nothing });
+        generation = next;
+    }
 }
