@@ -28,7 +28,6 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     always::<crate::audit::upkeep::KeepAudit>(),
     always::<crate::windows::exchange::KeepWindowKey>(),
     always::<crate::windows::exchange::ExchangeWindows>(),
-    always::<crate::windows::exchange::FetchRemovedWindows>().lasting_hours(1),
     always::<crate::windows::exchange::BackfillFromMembers>().lasting_hours(1),
     always::<crate::windows::exchange::AnnounceRequests>().lasting_hours(1),
     always::<crate::windows::exact::ChooseHomes>(),

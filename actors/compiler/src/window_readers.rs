@@ -28,20 +28,6 @@ impl ServingState {
         overlays.map(|served| Arc::clone(&served.flow))
     }
 
-    /// Returns the length of the longest window in Valkey that counts a flow's labels, or its requests.
-    #[must_use]
-    pub fn longest_valkey_window_ms(&self, flow: &str, of_labels: bool) -> Option<u64> {
-        let readers = self.readers.get(flow)?.iter();
-        readers
-            .filter(|reader| reader.definition().uses_valkey())
-            .flat_map(|reader| {
-                reader.windows().iter().filter(|read| read.counted_flow(reader.name()) == flow)
-            })
-            .filter(|read| read.counts_labels() == of_labels)
-            .map(|read| read.window_ms)
-            .max()
-    }
-
     /// Lets a decision count in the windows that other flows have on its flow.
     pub fn add_windows_of_readers(&self, decided: &mut CompletedDecision) {
         let CompletedDecision { record, window_events, .. } = decided;

@@ -90,7 +90,6 @@ mod share;
 mod shortening;
 mod sidecar;
 mod space;
-mod stand_ins;
 mod starts;
 mod sync;
 mod synced_length;

@@ -194,7 +194,6 @@ pub struct JournalRecovery {
     pub needs_filling: bool,
     /// Whether the windows began without a checkpoint, and so have only this journal's events.
     #[serde(skip)]
-    pub lacks_checkpoint: bool,
 }
 
 /// Status of the journal.

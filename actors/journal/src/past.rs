@@ -61,6 +61,11 @@ impl PastEvents {
         self.events.extend(journal.core().window_events_of(&[NewWindowEvent::of(series, event)]));
     }
 
+    /// Adds an event that names its series.
+    pub fn add_named(&mut self, event: SeriesEvent) {
+        self.events.push(event);
+    }
+
     /// Adds an event for Valkey, with the time at which its record was written. All must be of one window.
     pub fn add_for_valkey(
         &mut self,

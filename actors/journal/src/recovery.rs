@@ -211,8 +211,6 @@ impl Recovery<'_> {
             WINDOWS_REFILLED.write(self.folder, (last + 1).to_string().as_bytes())?;
         }
 
-        self.report.lacks_checkpoint = self.report.needs_filling || self.windows_from == (0, 0);
-
         let refilled = WINDOWS_REFILLED.try_read(self.folder, parse_text::<u64>)?;
         if refilled.is_corrupted() && self.role == JournalRole::Own {
             // An unfinished backfill would take the compacted records for counted, and skip them.

@@ -13,7 +13,6 @@ use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, split_part, window_events_key};
 use super::index::WINDOW_EVENTS_BODY;
 use super::places::PlacePage;
-use super::stand_ins::lost_decision;
 use super::valkey_outbox::{ValkeyOutbox, ValkeyStart, entries_of_record};
 use super::{Journal, JournalError, JournalRole, NewWindowEvent, PastEvents, Place, events};
 
@@ -22,8 +21,6 @@ use super::{Journal, JournalError, JournalRole, NewWindowEvent, PastEvents, Plac
 pub struct ValkeyPage {
     /// In the order of their frames.
     pub entries: Vec<Placed>,
-    /// The frames of stand-ins, each with the time of its lost decision.
-    pub stand_ins: Vec<(Place, TimestampMs)>,
     /// The start of the next page.
     pub next: Place,
     /// Whether a frame or an index could not be read.
@@ -199,12 +196,6 @@ impl Journal {
         places.sort_unstable();
         for place in places {
             let frame = self.frame_at(place)?;
-            if let Some((KIND_WINDOW_EVENTS, payload)) = &frame
-                && let Some(lost) = split_part(payload).and_then(|(_, rest)| lost_decision(rest))
-            {
-                page.stand_ins.push((place, lost.at()));
-            }
-
             let entries = frame.and_then(|(kind, payload)| self.entries_of(kind, &payload));
             page.has_loss |= entries.is_none();
             let placed = |(key, entry)| Placed { place: place.0, key, entry: Arc::new(entry) };

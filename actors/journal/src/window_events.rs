@@ -17,7 +17,6 @@ use super::event_part::{NewEvents, Parts};
 use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
-use super::stand_ins::lost_decision;
 use super::windows::{ERASURE_FLOW, MARK_FLOW};
 use super::{
     Appended, DecisionId, Journal, JournalError, NewWindowEvent, Place, SeriesId, StoredRecord,
@@ -111,6 +110,30 @@ impl Journal {
     /// An index cannot be read.
     pub fn place_of_window_events(&self, once: u128) -> Result<Option<Place>, JournalError> {
         self.core().find_window_events(once, false)
+    }
+
+    /// Returns the offset and the events of a label's frame in an inherited journal, without erased ones.
+    /// Returns `None` if the label is of another flow, or was taken out. Blocking.
+    ///
+    /// # Errors
+    /// An index or the frame cannot be read.
+    pub fn inherited_label(
+        &self,
+        inherited: &Self,
+        once: u128,
+        flow: &str,
+    ) -> Result<Option<(Place, Vec<Event>)>, JournalError> {
+        let old = inherited.core();
+        let Some((place, head, events)) = old.counted_once(once)? else { return Ok(None) };
+        if head.flow != flow
+            || inherited.window_key() != self.window_key()
+            || old.has_window_events(once, true)?
+        {
+            return Ok(None);
+        }
+
+        let events = old.without_erased(events, place, head.received_ms)?;
+        Ok(Some((place, self.core().without_erased(events, Place::default(), head.received_ms)?)))
     }
 
     /// Takes the events of the frame with the id `once` out of their windows, once. Blocking.
@@ -372,18 +395,14 @@ impl JournalCore {
     }
 
     /// Writes a frame, and runs `count` before another frame is written. `rest` follows the head,
-    /// where older programs ignore it: a [`removal_note`], the unit of a mark, the cursor of a fill, or
-    /// the note of a stand-in.
+    /// where older programs ignore it: a [`removal_note`], the unit of a mark, or the cursor of a fill.
     pub(super) fn write_window_events(
         &self,
         head: &WindowEventsHead,
         rest: &[u8],
         count: impl FnOnce(),
     ) -> Result<Appended, JournalError> {
-        // Valkey has the events of a stand-in from its lost decision.
-        let for_valkey =
-            self.entries_of_events(head, rest).filter(|_| lost_decision(rest).is_none());
-        let for_valkey = for_valkey.unwrap_or_default();
+        let for_valkey = self.entries_of_events(head, rest).unwrap_or_default();
 
         let none = NewEvents { received_ms: head.received_ms, events: &[] };
         let position = self.write(

@@ -26,7 +26,6 @@ pub struct Records {
     pub(crate) lags: Arc<Lags>,
     /// Held while the leader changes the list of losses.
     pub(crate) ledger_turn: Arc<tokio::sync::Mutex<()>>,
-    pub(crate) has_valkey: bool,
 }
 
 impl Records {
@@ -43,7 +42,6 @@ impl Records {
             erasures: Arc::default(),
             lags: Arc::default(),
             ledger_turn: Arc::default(),
-            has_valkey: !settings.windows.valkey.is_empty(),
         })
     }
 

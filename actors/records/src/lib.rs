@@ -22,7 +22,6 @@ pub mod recovery;
 pub mod redelivery;
 pub mod search;
 pub mod streams;
-mod unfinished_recovery;
 pub mod units;
 
 use verdict_cluster::duty::{always, leading};

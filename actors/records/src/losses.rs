@@ -2,11 +2,10 @@
 //!
 //! Any member reports a loss. Searches and the alert `records_lost` name it until an operator accepts it.
 
-mod doubts;
 mod ends;
 pub(crate) mod ledger;
-mod recovered;
 mod regions;
+mod second_owners;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;
@@ -32,10 +31,6 @@ pub use ledger::{Loss, LossKind};
 pub use windows::mark_windows_at_start;
 
 const ALERT_SCOPE: &str = "losses";
-/// No node can detect such a resend if all its keys are busy, so the acceptance must cover it.
-const VALKEY_ADVICE: &str = "Valkey may still count these decisions, and then counts their resends \
-    twice on busy keys. To rule that out, empty Valkey before you accept, if the records reach back as \
-    far as the windows";
 
 /// The changes of the list, which the leader makes. The response is the list after the change.
 #[derive(Serialize, Deserialize)]
@@ -82,7 +77,7 @@ impl LossRequest {
                 ClusterError::new(Code::ObjectNotFound, detail, false)
             }),
         };
-        cluster.change_ledger(change).await.map(|ledger| cluster.describe_losses(&ledger))
+        cluster.change_ledger(change).await.map(|ledger| describe_losses(&ledger))
     }
 }
 
@@ -114,28 +109,13 @@ impl Records {
     pub fn list_losses(&self) -> LossList {
         let ledger = self.ledger();
         let entries = ledger.entries.iter().filter(|entry| entry.loss.kind.is_of_records());
-        LossList { losses: entries.map(|entry| self.describe_loss(entry)).collect() }
+        LossList { losses: entries.map(Entry::report).collect() }
     }
 
     /// Returns the losses of records and of window counts.
     #[must_use]
     pub fn list_all_losses(&self) -> LossList {
-        self.describe_losses(&self.ledger())
-    }
-
-    fn describe_losses(&self, ledger: &Ledger) -> LossList {
-        LossList { losses: ledger.entries.iter().map(|entry| self.describe_loss(entry)).collect() }
-    }
-
-    fn describe_loss(&self, entry: &Entry) -> LossReport {
-        let mut report = entry.report();
-        let may_be_in_valkey = self.has_valkey
-            && entry.loss.kind.is_of_records()
-            && self.log().is_removed(entry.loss.node);
-        if may_be_in_valkey && entry.is_open() {
-            report.cause = format!("{}. {VALKEY_ADVICE}", report.cause);
-        }
-        report
+        describe_losses(&self.ledger())
     }
 
     /// Accepts losses for an operator, and enters each in the audit.
@@ -187,7 +167,7 @@ impl Records {
         let change = |ledger: &mut Ledger| {
             ledger.note_journals(&found);
             // Both owners would also backfill each later window.
-            for loss in recovered::find_second_owners(listings, now()) {
+            for loss in second_owners::find_second_owners(listings, now()) {
                 ledger.keep_open(loss, now());
             }
             if sources.silent.is_empty() {
@@ -196,7 +176,7 @@ impl Records {
             }
             Ok(())
         };
-        let losses = self.describe_losses(&self.change_ledger(change).await?).losses;
+        let losses = describe_losses(&self.change_ledger(change).await?).losses;
         let open = losses.iter().filter(|loss| loss.accepted_by.is_none());
         let firing: Vec<Alert> = open.map(alert_of).collect();
         if firing != self.firing_alerts(ALERT_SCOPE) {
@@ -222,6 +202,10 @@ impl Records {
         }
         Ok(ledger)
     }
+}
+
+fn describe_losses(ledger: &Ledger) -> LossList {
+    LossList { losses: ledger.entries.iter().map(Entry::report).collect() }
 }
 
 fn alert_of(loss: &LossReport) -> Alert {

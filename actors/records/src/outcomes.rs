@@ -21,7 +21,6 @@ use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::{Code, Faults};
 use verdict_journal::{JournalRole, OutcomeState};
 
-pub(crate) use doubles::SEARCHED_MAX;
 pub(crate) use own_ids::IdRequest;
 pub use own_ids::resolve_ids;
 pub use partial::{ItemResult, record_each};

@@ -7,7 +7,6 @@
 //! with its own certificate authority, so that it rejects returning nodes of the old cluster.
 
 mod journals;
-mod regional_windows;
 mod rows;
 mod survivor;
 

@@ -63,7 +63,7 @@ pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
 pub use windows::filling::replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
-pub use windows::filling::{LostEvents, has_counts_of, note_recovered};
+pub use windows::filling::{LostEvents, OpenHandover};
 
 #[cfg(test)]
 mod tests;

@@ -17,10 +17,9 @@ mod departures;
 mod key;
 mod origin;
 mod receiver;
-mod relay;
 mod retries;
+mod stop_reports;
 mod stops;
-mod witnesses;
 
 use std::time::Duration;
 
@@ -38,10 +37,9 @@ use crate::windows::links::task_error;
 use crate::{Cluster, ClusterError};
 pub(crate) use announcements::AnnounceRequests;
 pub(crate) use backfill::BackfillFromMembers;
+pub use departures::flows_of_region;
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;
-pub(crate) use relay::FetchRemovedWindows;
-pub use relay::settle_departure;
 pub(crate) use retries::RetryRequest;
 pub use stops::announce_stop;
 
@@ -56,12 +54,10 @@ pub(crate) enum WindowRequest {
     Key(key::Fingerprint),
     /// Asks for the next batch.
     Batch(origin::BatchRequest),
-    /// Asks for a page of a removed member's parts.
-    Relay(relay::RelayRequest),
     /// Asks for the events that a replica adds to a window.
     Replica(backfill::ReplicaRequest),
     /// Asks whether a third member is still stopped.
-    Stop(witnesses::StopRequest),
+    Stop(stop_reports::StopRequest),
 }
 
 /// The responses of the topic `windows`.
@@ -77,12 +73,10 @@ pub(crate) enum WindowResponse {
         /// The outcomes that wait in the origin's outbox.
         pending: OutcomeNames,
     },
-    /// The page, if the member has those parts.
-    Relay(Option<Box<relay::RelayResponse>>),
     /// The events, if the member has the window.
     Replica(Option<ReplicaPage>),
     /// The state of that member's stop.
-    Stop(witnesses::StopReport),
+    Stop(stop_reports::StopReport),
 }
 
 impl Topic for WindowRequest {
@@ -109,18 +103,11 @@ impl Topic for WindowRequest {
             Self::Stop(request) => {
                 let Incoming { cluster, runtime, .. } = incoming;
                 let runtime = runtime.clone();
-                let report = move || witnesses::report(&runtime, &request);
+                let report = move || stop_reports::report(&runtime, &request);
                 WindowResponse::Stop(cluster.inner.windows.run_blocking(report).await?)
             }
             Self::Replica(request) => {
                 WindowResponse::Replica(backfill::respond(incoming, request).await?)
-            }
-            Self::Relay(request) => {
-                let Incoming { from, cluster, runtime } = incoming;
-                let responding = relay::respond(cluster.clone(), runtime.clone(), from, request);
-                let response =
-                    spawn::task_on(&cluster.inner.windows.threads, "windows", responding).await;
-                WindowResponse::Relay(response.map_err(task_error)?.map(Box::new))
             }
         })
     }
@@ -167,7 +154,7 @@ fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {
         // Without a leader, no key is agreed soon.
         return log.leader().is_none() && !roster.is_empty();
     }
-    if peers.departures().iter().any(|gone| !relay::absent_flows(runtime, gone).is_empty()) {
+    if peers.departures().iter().any(|gone| departures::lacks_counts(runtime, gone)) {
         return false;
     }
     let has_windows = runtime.serving().flows.values().any(|it| !it.flow.windows().is_empty());

@@ -40,9 +40,6 @@ impl RegionFlows {
                 flows.withheld.push(Scope::of_flow(name));
             }
         }
-        if flows.withheld.is_empty() {
-            flows.served.insert(Scope::REQUESTS);
-        }
         Arc::new(flows)
     }
 }
@@ -61,8 +58,6 @@ pub(crate) struct Exchange {
     pub(crate) links: Mutex<BTreeMap<u64, Link>>,
     /// Ends the pause of this node's links after a failure, when a member is back.
     pub(crate) member_returned: tokio::sync::Notify,
-    /// Wakes the duty that fetches the counts of removed members.
-    pub(crate) departure_reported: tokio::sync::Notify,
     /// The number of requests that this node stop deciding for its removal.
     pub(crate) leave_requests: AtomicU64,
 }
@@ -95,7 +90,6 @@ impl Exchange {
             was_alone: AtomicBool::new(false),
             links: Mutex::default(),
             member_returned: tokio::sync::Notify::new(),
-            departure_reported: tokio::sync::Notify::new(),
             leave_requests: AtomicU64::new(0),
         }
     }

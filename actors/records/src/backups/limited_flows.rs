@@ -1,13 +1,10 @@
 //! The flows that a restore leaves in the stores of other regions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use verdict_config::ObjectKind;
-use verdict_consensus::{Catalogue, read_backup};
-use verdict_windows::{RestoredParts, Scope};
-
-use super::places::{MemberPart, Step};
+use verdict_consensus::Catalogue;
+use verdict_windows::Scope;
 
 /// Returns the flows that no restored region serves, each with its regions.
 pub(crate) fn flows_outside(
@@ -29,20 +26,4 @@ pub(crate) fn flows_outside(
         }
     }
     flows
-}
-
-/// Drops the counts that other stores bring later. A restored member has such counts from the time
-/// before their flow was limited.
-pub(crate) fn drop_other_shares(
-    parts: &mut RestoredParts,
-    state: &Path,
-    restored: &[&MemberPart],
-) -> Step<()> {
-    let (catalogue, _) = read_backup(state)?;
-    let regions = restored.iter().map(|member| member.region.clone()).collect();
-    let flows = flows_outside(&catalogue, &regions);
-
-    let is_restored = |origin| restored.iter().any(|member| member.node_id == origin);
-    parts.retain(|flow, origin| !flows.contains_key(&flow) || is_restored(origin));
-    Ok(())
 }

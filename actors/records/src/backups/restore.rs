@@ -1,7 +1,7 @@
 //! A state folder from a backup in the store. A verification builds the same in a scratch folder.
 //!
-//! The old journals become inherited ones. A new own journal gets all window counts, so no node id of
-//! the old cluster has a meaning in the new one. Every function blocks.
+//! The old journals become inherited ones. A new own journal gets all window counts, and the node
+//! rebuilds them at its first start. Every function blocks.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -25,7 +25,6 @@ use verdict_supervision::clock::now;
 use verdict_windows::{RestoredParts, UnitTag};
 
 use super::lanes::in_lanes;
-use super::limited_flows::drop_other_shares;
 use super::owners::Owners;
 use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
 use super::places::{model_object, path_in};
@@ -338,7 +337,7 @@ impl Unpacking<'_> {
         Ok(())
     }
 
-    fn windows(&self, mut carried: Carried) -> Step<String> {
+    fn windows(&self, carried: Carried) -> Step<String> {
         let Some(key) = carried.window_key else { return Ok("none".to_owned()) };
         let folder = self.folder.join("journal");
         let (journal, _) = self.open(&folder, self.settings.node.id, JournalRole::Own)?;
@@ -346,13 +345,6 @@ impl Unpacking<'_> {
         for (unit, ordered) in carried.erased_series {
             journal.erase_in_valkey(unit, ordered)?;
         }
-        // Only a restore that leaves out stores takes no rows.
-        if !self.takes_rows {
-            let stores = self.each_store();
-            let members: Vec<_> = stores.iter().flat_map(|store| &store.manifest.members).collect();
-            drop_other_shares(&mut carried.windows, &self.folder.join("state"), &members)?;
-        }
-        journal.share_windows(carried.windows.has_requests())?;
         carried.windows.merge_into(journal.windows(), now());
         journal.checkpoint_windows()?;
         Ok(format!("{} series", journal.windows().series_count()))

@@ -1,8 +1,7 @@
 //! Duty of every member: to follow the doubles that its journals mark.
 //!
 //! It forwards the outcomes that came before a mark, and compares each double with its first decision.
-//! If that is lost, a double stands in for it. All this can be repeated, so it stores no cursor,
-//! and reads the last day again after a start.
+//! All this can be repeated, so it stores no cursor, and reads the last day again after a start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +19,6 @@ use verdict_supervision::clock;
 use crate::Records;
 use crate::copies::blocking;
 use crate::handle::{Agent, Incoming};
-use crate::outcomes::SEARCHED_MAX;
 
 /// The most doubles that wait for their comparison. The oldest give way.
 const UNCOMPARED_MAX: usize = 4_096;
@@ -117,9 +115,8 @@ impl FollowDoubles {
     /// Compares the doubles whose first nodes respond. The others wait for the next run.
     async fn compare(&mut self, cluster: &Records, runtime: &Handle) -> Result<(), ClusterError> {
         let mut silent = BTreeSet::new();
-        let mut orphans = BTreeMap::<JournalId, Vec<DecisionId>>::new();
 
-        for ((double, first), journal) in self.uncompared.clone() {
+        for (double, first) in self.uncompared.clone().into_keys() {
             let node_id = u64::from(first.node());
             if silent.contains(&node_id) {
                 continue;
@@ -138,19 +135,11 @@ impl FollowDoubles {
                     self.note_difference((first, earlier), (double, later));
                     self.uncompared.remove(&(double, first));
                 }
-                Ok(None) => orphans.entry(journal).or_default().push(double),
+                Ok(None) => _ = self.uncompared.remove(&(double, first)),
                 Err(_) => {
                     silent.insert(node_id);
                 }
             }
-        }
-
-        for (journal, mut doubles) in orphans {
-            doubles.truncate(SEARCHED_MAX);
-            let undecided = cluster.choose_stand_ins(runtime, journal, &doubles).await?;
-
-            doubles.retain(|double| !undecided.contains(double));
-            self.uncompared.retain(|(double, _), _| doubles.binary_search(double).is_err());
         }
         Ok(())
     }

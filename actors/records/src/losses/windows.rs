@@ -3,21 +3,19 @@
 
 use std::time::{Duration, Instant};
 
-use verdict_actors::{Handle, LostEvents};
+use verdict_actors::{Handle, LostEvents, OpenHandover};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
-use verdict_cluster::journals::sources;
-use verdict_cluster::windows::exchange::settle_departure;
+use verdict_cluster::journals::{Sources, sources};
+use verdict_cluster::windows::exchange::flows_of_region;
 use verdict_config::TimestampMs;
 use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
-use verdict_supervision::clock;
-use verdict_windows::lag::{Departure, Holding};
+use verdict_windows::lag::Departure;
 
-use super::doubts::{ValkeyDoubt, follow_inherited_doubt};
 use super::ledger::Entry;
-use super::recovered::{is_recovered, mark_recovered};
 use super::regions::mark_restored;
+use super::second_owners::{is_recovered, mark_recovered};
 use super::{Loss, LossKind};
 use crate::Records;
 use crate::handle::Agent;
@@ -44,11 +42,10 @@ enum MarkStep {
 
 #[derive(Default)]
 pub(crate) struct FollowLosses {
-    /// The removed members without an open loss, at the last run.
-    waiting: Vec<Departure>,
+    /// The handovers that waited for no acceptance, at the last run.
+    waiting: Vec<OpenHandover>,
     /// The time since which every journal has an owner, with these members removed.
     owned_since: Option<Instant>,
-    valkey_doubt: ValkeyDoubt,
 }
 
 impl Duty for FollowLosses {
@@ -74,10 +71,6 @@ impl Duty for FollowLosses {
         let Some(lost) = runtime.windows().review_losses(accepted_damage(&losses)).await? else {
             return Ok(Next::Period);
         };
-        if let Some(until_ms) = lost.doubted_ms {
-            follow_inherited_doubt(agent, TimestampMs(until_ms)).await?;
-        }
-        self.valkey_doubt.follow(agent, lost).await?;
 
         let step = if awaits_counts {
             MarkStep::Wait
@@ -86,20 +79,15 @@ impl Duty for FollowLosses {
         };
 
         let peers = runtime.windows().window_peers();
-        let mut waiting = Vec::clone(&peers.departures());
-        waiting.retain(|gone| {
-            let is_partial = gone.flows.values().any(|holding| *holding == Holding::Partial);
-            (is_partial || !peers.is_settled(gone.node_id)) && !has_open_loss(&losses, gone)
-        });
+        let mut waiting = runtime.windows().open_handovers().await?;
+        waiting.retain(|open| !open.is_adopted || !has_open_loss(&losses, &open.gone));
         if waiting.is_empty() && step == MarkStep::Wait {
-            let expects_resends = lost.resends_until_ms > Some(clock::now().0);
-            return Ok(if expects_resends || losses.iter().any(Entry::is_open) {
-                Next::Period
-            } else {
-                Next::After(IDLE_PERIOD)
-            });
+            let is_any_open = losses.iter().any(Entry::is_open);
+            return Ok(if is_any_open { Next::Period } else { Next::After(IDLE_PERIOD) });
         }
-        if !has_all_owners(agent).await {
+
+        let sources = sources(Some(cluster), runtime).await;
+        if !has_all_owners(cluster, &sources) {
             return Ok(Next::Period);
         }
 
@@ -125,8 +113,12 @@ impl Duty for FollowLosses {
             }
             MarkStep::Name(_) | MarkStep::Wait => {}
         }
-        for gone in std::mem::take(&mut self.waiting) {
-            settle_departure(cluster, runtime, gone).await?;
+        for OpenHandover { gone, is_adopted } in std::mem::take(&mut self.waiting) {
+            if is_adopted {
+                runtime.windows().settle(gone.node_id).await?;
+            } else if choose_heir(agent, &sources, &gone) == Some(cluster.node_id()) {
+                runtime.windows().adopt(gone).await?;
+            }
         }
         Ok(Next::Period)
     }
@@ -153,19 +145,38 @@ async fn mark_windows(
     runtime: &Handle,
     losses: &[Entry],
 ) -> Result<Vec<Loss>, ClusterError> {
-    let mut awaited = mark_restored(cluster, runtime, losses).await?;
-    awaited.extend(mark_recovered(cluster, runtime, losses).await?);
-    Ok(awaited)
+    mark_recovered(runtime, losses).await?;
+    mark_restored(cluster, runtime, losses).await
 }
 
 /// Returns whether all members respond, and each journal has an owner or is named as lost.
-async fn has_all_owners(Agent { cluster, runtime, .. }: &Agent) -> bool {
-    let sources = sources(Some(cluster), runtime).await;
+fn has_all_owners(cluster: &Records, sources: &Sources) -> bool {
     let is_found = |id: &JournalId| sources.found.iter().any(|source| source.journal == *id);
 
     sources.silent.is_empty()
         && sources.found.iter().all(|source| source.role != JournalRole::Copy && source.is_complete)
         && cluster.ledger().journals.iter().all(is_found)
+}
+
+/// Chooses the heir of counts for which no member has all journals. The owner of the removed member's
+/// own journal comes first, and then the oldest member that serves its flows.
+fn choose_heir(
+    Agent { cluster, runtime, .. }: &Agent,
+    sources: &Sources,
+    gone: &Departure,
+) -> Option<u64> {
+    let written =
+        sources.found.iter().filter(|source| u64::from(source.journal.node()) == gone.node_id);
+    if let Some(owner) = written.map(|source| source.member).min() {
+        return Some(owner);
+    }
+
+    let placement = cluster.placement();
+    let ranks = placement.members().iter().map(|member| {
+        let served = flows_of_region(runtime, &member.region);
+        (gone.flows.keys().filter(|flow| !served.contains(*flow)).count(), member.node_id)
+    });
+    ranks.min().map(|(_, node_id)| node_id)
 }
 
 fn is_found_at(entry: &Entry, at_ms: i64) -> bool {

@@ -11,9 +11,6 @@ use verdict_journal::DecisionId;
 
 use crate::Records;
 
-/// The most doubles whose other records one request searches.
-pub(crate) const SEARCHED_MAX: usize = 256;
-
 impl Records {
     /// Puts the outcomes of those decisions that are doubles into the outbox. Repeats count once.
     pub(crate) async fn forward_outcomes(
@@ -70,13 +67,6 @@ impl Records {
 
         for journal in runtime.journals().owned() {
             let opened = runtime.journals().open(journal.id()).await?;
-
-            // A backfill between a label and the choice of its stand-in would leave the label out.
-            let doubles = opened.outcomes().doubles_of(forwarded.to_vec()).await?;
-            for page in doubles.chunks(SEARCHED_MAX) {
-                self.choose_stand_ins(runtime, journal.id(), page).await?;
-            }
-
             opened.outcomes().count_at_doubles(forwarded.to_vec()).await?;
         }
         Ok(())

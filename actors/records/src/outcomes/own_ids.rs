@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use verdict_actors::{Handle, IdMatch, IdQuery, NewOutcomeInput, OwnId, RuntimeError};
+use verdict_actors::{Handle, IdMatch, IdQuery, NewOutcomeInput, OwnId};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::{Code, Fault, Faults};
-use verdict_journal::{DecisionId, JournalId, JournalRole};
+use verdict_journal::{DecisionId, JournalRole};
 
 use crate::Records;
 use crate::handle::Incoming;
@@ -142,52 +142,6 @@ fn refuse(faults: Faults) -> Result<(), ClusterError> {
 }
 
 impl Records {
-    /// Makes stand-ins of those doubles of a journal that are the earliest surviving records of their
-    /// requests. Returns the doubles that must wait for Valkey, or for a journal which is away.
-    pub(crate) async fn choose_stand_ins(
-        &self,
-        runtime: &Handle,
-        journal: JournalId,
-        doubles: &[DecisionId],
-    ) -> Result<Vec<DecisionId>, ClusterError> {
-        // Only a recorded removal tells which windows have the counts of a lost decision.
-        let peers = runtime.windows().window_peers();
-        let has_removed = peers.roster().iter().any(|peer| self.log().is_removed(peer.node_id));
-        if has_removed || peers.roster_version() == 0 {
-            return Ok(doubles.to_vec());
-        }
-
-        let opened = runtime.journals().open(journal).await?;
-        let queries = opened.outcomes().queries_of_doubles(doubles.to_vec()).await?;
-        if queries.is_empty() {
-            return Ok(Vec::new());
-        }
-
-        let mut found = self.find_ids(runtime, &queries, &[]).await?;
-        found.matches.extend(runtime.outcomes().find_ids(queries.clone(), Vec::new()).await?);
-
-        let request_known_ms = opened.journals().current().request_known_ms();
-        let mut undecided = Vec::new();
-        for IdQuery { position, .. } in queries {
-            let double = doubles[position];
-            let mut matches = found.matches.iter().filter(|other| other.position == position);
-            if matches.any(|other| other.precedes(double, request_known_ms)) {
-                continue;
-            }
-
-            if found.gaps.contains_key(&position) || found.lags.contains_key(&position) {
-                undecided.push(double);
-                continue;
-            }
-
-            match opened.outcomes().make_stand_in(double).await {
-                Err(RuntimeError::WindowsUnavailable) => undecided.push(double),
-                result => result?,
-            }
-        }
-        Ok(undecided)
-    }
-
     /// Searches all journals but this node's own. An id goes only to members that serve a flow which may have it.
     async fn find_ids(
         &self,

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use verdict_actors::journals::INHERITED_FOLDER;
 use verdict_blobs::BlobStore;
 use verdict_cluster::drill::is_drill;
 use verdict_config::settings::Settings;
@@ -14,7 +13,6 @@ use verdict_journal::{JournalId, files, note_lost_events};
 use verdict_supervision::clock::now;
 
 use super::journals::{JournalStore, TakenJournal, journals_on_disk};
-use super::regional_windows::restore_windows;
 use super::{
     RowsReport, clean_up_interrupted_recovery, error_message, new_cluster_identity,
     no_state_message, record_restore_time,
@@ -22,7 +20,6 @@ use super::{
 use crate::backups::ownership::Ownership;
 use crate::backups::places::{NO_STORE, Step};
 use crate::losses::ledger::{Ledger, OldMember};
-use crate::unfinished_recovery;
 
 /// The new cluster, and the folder of the old one.
 #[derive(Debug, Serialize)]
@@ -130,34 +127,18 @@ pub fn recover_journal(settings: &Settings, id: &str) -> Result<TakenJournal, St
     if !data_dir.join("journal").exists() {
         return Err(no_state_message(data_dir));
     }
-    let stopped = files::lock_folder(&data_dir.join("journal")).map_err(error_message)?;
+    let _stopped = files::lock_folder(&data_dir.join("journal")).map_err(error_message)?;
     let identity = StoredIdentity::load(&data_dir.join("identity")).map_err(error_message)?;
     let identity = identity.ok_or_else(|| no_state_message(data_dir))?;
 
     let store = JournalStore::open(settings, &identity.cluster_id);
     let store = store.map_err(error_message)?.ok_or(NO_STORE)?;
 
-    let inherited = data_dir.join(INHERITED_FOLDER).join(journal.to_string());
-    if !inherited.exists() {
-        unfinished_recovery::note(data_dir, journal, now()).map_err(error_message)?;
-    }
-    let taken = store.take(journal);
-    if !inherited.exists() {
-        unfinished_recovery::clear(data_dir, journal).map_err(error_message)?;
-    }
-
-    let taken = taken.map_err(error_message)?;
+    let taken = store.take(journal).map_err(error_message)?;
     let taken =
         taken.ok_or_else(|| format!("no backup has more of {id} than this node: {advice}"))?;
     if let Some(reason) = &taken.left_out {
         return Err(format!("{reason}: name the settings of a node in such a region"));
     }
-
-    // Opening the node's journal takes the lock again.
-    drop(stopped);
-    restore_windows(settings, &identity, &taken.backup, journal).map_err(|error| {
-        format!("the windows of {id} cannot be restored: {error}. Delete {INHERITED_FOLDER}/{id} in the state folder, and try again")
-    })?;
-    unfinished_recovery::clear(data_dir, journal).map_err(error_message)?;
     Ok(taken)
 }

@@ -163,7 +163,7 @@ impl Decision<'_> {
         let first = first.filter(|first| !first.is_inherited());
         let first = first.and_then(|first| Some((first, peers.first_decisions()?)));
 
-        if first.as_ref().is_none_or(|(first, _)| first.is_relayed)
+        if first.as_ref().is_none_or(|(first, _)| !peers.is_member(first.origin))
             && let Some(response) =
                 self.core.inherited_response(flow.name(), request_id, &body_sha256)?
         {
@@ -177,7 +177,7 @@ impl Decision<'_> {
         }
         let node_id = first.origin;
         // A removed member never returns, so an error would only repeat itself.
-        if peers.roster().iter().all(|peer| peer.node_id != node_id) {
+        if !peers.is_member(node_id) {
             guard.mark_repeat();
             return Ok(RequestTurn::Reserved(guard));
         }
@@ -198,7 +198,6 @@ impl Decision<'_> {
                 return Err(RuntimeError::RequestIdConflict(request_id.to_owned()));
             }
             Ok(FirstResponse::Unknown) => guard.mark_replacement(),
-            Ok(FirstResponse::Lost) => guard.mark_repeat(),
             Err(detail) if flow.record_mode() == RecordMode::Durable => {
                 return Err(RuntimeError::FirstDecisionAway { node_id, detail });
             }

@@ -6,9 +6,8 @@ use std::time::Instant;
 use verdict_config::Value;
 use verdict_decisions::{Session, WindowEvent};
 use verdict_journal::{DecisionId, NewWindowEvent, RequestGuard};
-use verdict_rules::window::EVER_MS;
 use verdict_rules::{Scratch, WindowFunction};
-use verdict_supervision::{clock, spawn};
+use verdict_supervision::clock;
 use verdict_windows::valkey::{Entry, Key, Source};
 
 use super::Decision;
@@ -16,10 +15,9 @@ use super::retry::FirstAttempt;
 use super::windows::Read;
 use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::Cause;
-use crate::windows::filling::{UncheckedEvent, UncheckedKind};
 use crate::windows::readings::Reading;
 use crate::windows::reserved::Reserved;
-use crate::windows::valkey::{Lookup, RequestTrace};
+use crate::windows::valkey::Lookup;
 
 /// Returns whether another attempt has a higher value in a window that grows with its events.
 fn has_counted_more(other: &FirstAttempt<'_>, series: &ReadSeries, own: &[Option<Value>]) -> bool {
@@ -51,7 +49,6 @@ impl Decision<'_> {
         let (core, flow, as_of) = (self.core, &self.served.flow, session.as_of());
         let in_valkey = flow.definition().uses_valkey();
         let is_present = as_of == self.timing.received_at;
-        let is_recorded = origin.as_deref().is_some_and(is_first_record);
         let request = self.valkey_request(origin.as_deref());
 
         let series = core.recording.series_of_session(session);
@@ -90,9 +87,6 @@ impl Decision<'_> {
             return;
         }
 
-        let trace = found.as_ref().map(|found| found.trace).unwrap_or_default();
-        let is_replay = is_recorded && self.mark_resend(session, request, trace).await;
-
         let Some(found) = found else {
             metrics::counter!("verdict_windows_unavailable_total").increment(1);
             if let Some(valkey) = core.valkey.as_ref().filter(|_| !self.timing.requires_windows) {
@@ -105,101 +99,14 @@ impl Decision<'_> {
         let may_count_itself = self.use_first_readings(&series, &mut read.values, is_retry);
         read.causes.add_if(Cause::Retry, may_count_itself);
         read.causes.add_if(Cause::Evicted, found.has_lost || (found.was_evicted && is_unfilled));
-        self.add_report(session, read, found.lag_ms, found.is_partial || is_replay);
+        self.add_report(session, read, found.lag_ms, found.is_partial);
     }
 
     /// Returns the hash of the request's id in Valkey.
-    pub(super) fn valkey_request(&self, origin: Option<&RecordOrigin>) -> Option<u128> {
+    fn valkey_request(&self, origin: Option<&RecordOrigin>) -> Option<u128> {
         let guard = origin.and_then(|origin| origin.request.as_ref());
         let journal = &self.core.recording.journal;
         self.shared_request.or_else(|| Some(journal.valkey_request(guard?)))
-    }
-
-    /// Marks the flow's windows in Valkey if the request may repeat one whose record and id are lost.
-    /// Returns whether it has marked them.
-    pub(super) async fn mark_resend(
-        &self,
-        session: &Session,
-        request: Option<u128>,
-        trace: RequestTrace,
-    ) -> bool {
-        let core = self.core;
-        let flow = self.served.flow.name();
-        if session.is_test() {
-            return false;
-        }
-
-        let received_ms = self.timing.received_at.0;
-        if request.is_some_and(|request| self.repeats_removed_member(request, trace)) {
-            let filling = Arc::clone(&core.filling);
-            let flow = flow.to_owned();
-            let mark = move || filling.mark_unchecked_resend(&flow, received_ms);
-            _ = spawn::blocking("valkey", mark).await;
-            return true;
-        }
-        if !core.filling.has_counts_of_lost_records() {
-            return false;
-        }
-
-        for of_labels in [false, true] {
-            let Some(window_ms) = self.state.longest_valkey_window_ms(flow, of_labels) else {
-                continue;
-            };
-            let by_id = request.and_then(|request| self.date_original(request, trace, window_ms));
-
-            // An event stays for its window and the rest of its bucket, which is shorter than that. A label
-            // may be of any later time.
-            let as_of_ms = session.as_of().0;
-            let is_counted = of_labels
-                || window_ms == EVER_MS
-                || received_ms.abs_diff(as_of_ms) <= 2 * window_ms;
-            let by_time = (as_of_ms != received_ms && is_counted).then_some(as_of_ms);
-
-            let Some(original_ms) = by_id.into_iter().chain(by_time).min() else { continue };
-            let kind = if of_labels {
-                UncheckedKind::RequestBeforeLabel { original_ms }
-            } else {
-                UncheckedKind::Request { original_ms }
-            };
-            if core.filling.mark_replay(flow, UncheckedEvent { received_ms, kind }).await {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Returns whether a key has an attempt that no node knows, from before the removal of a member. That
-    /// member wrote it to Valkey, and died before announcing it.
-    fn repeats_removed_member(&self, request: u128, trace: RequestTrace) -> bool {
-        let Some(first_ms) = trace.first_ms else { return false };
-
-        // After this time, a client may use the id for another request.
-        let known_ms = self.core.recording.journal.request_known_ms();
-        if first_ms < self.timing.received_at.0 - known_ms {
-            return false;
-        }
-
-        let departures = self.core.filling.peers.departures();
-        departures.iter().any(|gone| first_ms <= gone.removed_at.0)
-            && self.core.first_attempt(request, None).is_none()
-    }
-
-    /// Returns the earliest time of a request with the same id that Valkey may have counted; `None` if a
-    /// key or this node shows that the request counts once.
-    fn date_original(&self, request: u128, trace: RequestTrace, window_ms: u64) -> Option<i64> {
-        if self.core.first_attempt(request, None).is_some() {
-            return None;
-        }
-
-        // After this time, a client may use the id for another request.
-        let known_ms = self.core.recording.journal.request_known_ms();
-        let known_from_ms = self.timing.received_at.0 - known_ms;
-        if let Some(first_ms) = trace.first_ms {
-            return Some(first_ms.max(known_from_ms));
-        }
-
-        let is_new = trace.complete_for_ms >= window_ms.min(known_ms.unsigned_abs());
-        (!is_new).then_some(known_from_ms)
     }
 
     /// Returns the entries of the events that do not depend on the outcome, and notes them in `origin`.

@@ -16,7 +16,6 @@ use crate::recording::{ReadSeries, RecordOrigin};
 use crate::windows::causes::{Cause, Causes};
 use crate::windows::filling::BeforeRead;
 use crate::windows::peers::Horizon;
-use crate::windows::valkey::RequestTrace;
 
 /// A read in progress.
 pub(super) struct Read {
@@ -41,15 +40,6 @@ impl Decision<'_> {
     ) {
         let reads_valkey =
             self.served.flow.definition().uses_valkey() && !session.window_queries().is_empty();
-        if !reads_valkey
-            && self.core.valkey.is_some()
-            && origin.as_deref().is_some_and(is_first_record)
-        {
-            // Another flow's windows may count this one in Valkey.
-            let request = self.valkey_request(origin.as_deref());
-            Box::pin(self.mark_resend(session, request, RequestTrace::default())).await;
-        }
-
         if session.window_queries().is_empty() {
             // A failed challenger may have left its series.
             origin.into_iter().for_each(|origin| origin.series.clear());

@@ -5,7 +5,6 @@ mod labels;
 mod meaning;
 mod own_ids;
 mod preparation;
-mod stand_ins;
 mod waiting;
 
 use std::collections::BTreeMap;

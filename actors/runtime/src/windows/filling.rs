@@ -15,26 +15,20 @@ mod book;
 pub(crate) mod claims;
 mod coverage;
 mod doubles;
-mod doubts;
 mod first_events;
+mod handover;
 pub(crate) mod imported;
 mod inherited;
+mod inventory;
 mod ledger;
-mod lost_counts;
 mod members;
+mod migrations;
 mod plan;
-mod published;
-mod recount;
-mod recovered;
-mod removals;
-mod replays;
 pub(crate) mod replicas;
 mod report;
-mod restored;
 mod scan;
 mod step;
 mod valkey;
-mod witnesses;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -42,6 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwap;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 use verdict_compiler::{ServedFlow, ServingState};
@@ -50,6 +45,8 @@ use verdict_decisions::Session;
 use verdict_journal::{Journal, JournalError, JournalRecovery, PastEvents, Place};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
+use verdict_windows::COVERAGE_BYTES_MAX;
+use verdict_windows::valkey::Generation;
 
 use crate::migrations::window_ages::WindowAges;
 use crate::windows::causes::Cause;
@@ -58,14 +55,12 @@ pub use accepted::LostEvents;
 use book::Book;
 use claims::ImportClaims;
 use coverage::{COMPLETE, Coverages, FILLING};
-pub(crate) use doubts::{FlowMarks, RepeatRisk, UncheckedEvent, UncheckedKind};
 use first_events::FirstEvents;
+pub use handover::OpenHandover;
 use imported::FirstDecisions;
+use inventory::Inventory;
 use ledger::Statement;
-pub(crate) use lost_counts::{LostEvidence, LostFrame, StandIn};
-pub(crate) use plan::{Plan, window_id};
-pub(crate) use published::{BackfillClaim, BackfillClaims};
-pub use recovered::{has_counts_of, note_recovered};
+pub(crate) use plan::Plan;
 pub(crate) use scan::Sources;
 pub use scan::is_decided_again;
 pub(crate) use valkey::ValkeyWindows;
@@ -92,10 +87,9 @@ pub(crate) struct Filling {
     corrupted: Vec<Range<Place>>,
     /// The time until which the journal lacks events, or [`COMPLETE`].
     lost_ms: AtomicI64,
-    /// For each flow, the last time at which an event or a backfill gave cause for a doubt.
-    newest_causes: Mutex<FlowMarks>,
-    /// A copy from the ledger, which decisions read without waiting for the disk.
-    doubts: RwLock<doubts::Doubts>,
+    /// Copies from the ledger, which the tasks of Valkey read without waiting for the disk.
+    pub generation: ArcSwap<Generation>,
+    pub is_stale: AtomicBool,
     /// Number of window keys that this process has used.
     keys: AtomicU64,
     /// Number of plans that brought a window.
@@ -106,8 +100,6 @@ pub(crate) struct Filling {
     is_busy: AtomicBool,
     /// Whether cursors have changed outside a step.
     pub needs_checkpoint: AtomicBool,
-    /// Whether an inherited journal waits for the batches that other members have of removed ones.
-    pub needs_batches: AtomicBool,
     /// Whether members may take this node for quiet at its start: it is new, or had stopped in order.
     pub starts_quiet: AtomicBool,
     has_stopped: AtomicBool,
@@ -141,9 +133,7 @@ impl Filling {
         peers: Arc<WindowPeers>,
         state: &ServingState,
     ) -> Self {
-        if recovery.needs_filling {
-            Book::forget(&journal);
-        }
+        let forgotten = recovery.needs_filling.then(|| Book::forget(&journal)).flatten();
         peers.check_departures(&journal.windows().origins());
 
         let this = Self {
@@ -155,11 +145,10 @@ impl Filling {
             ages: WindowAges::open(journal.folder(), journal.clone()),
             keys: AtomicU64::new(journal.window_key().is_some().into()),
             lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
-            newest_causes: Mutex::default(),
-            doubts: RwLock::default(),
+            generation: ArcSwap::default(),
+            is_stale: AtomicBool::new(false),
             corrupted: journal.corrupted_segments(&recovery.damage),
             needs_checkpoint: AtomicBool::new(false),
-            needs_batches: AtomicBool::new(false),
             starts_quiet: AtomicBool::new(journal.window_key().is_none()),
             has_stopped: AtomicBool::new(false),
             journal,
@@ -172,7 +161,7 @@ impl Filling {
             wake: Notify::new(),
         };
         this.observe(state);
-        this.open_book(&mut this.known.lock(), recovery.lacks_checkpoint);
+        this.open_book(&mut this.known.lock(), forgotten);
         this
     }
 
@@ -194,17 +183,21 @@ impl Filling {
             plan.renamed_at = Some(Instant::now());
             installed
         };
-        self.open_book(&mut known, false);
+        self.open_book(&mut known, None);
         if known.book.is_none() {
             self.keys.store(0, Ordering::SeqCst);
         }
         installed
     }
 
-    fn open_book(&self, known: &mut Known, lacks_checkpoint: bool) {
+    fn open_book(&self, known: &mut Known, forgotten: Option<Inventory>) {
         let Some(key) = self.journal.window_key() else { return };
         let plan = self.plan.read();
-        let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
+        let inherited = self.inherited.lock().clone();
+        let book =
+            known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages, &inherited));
+        forgotten.into_iter().for_each(|inventory| book.take_back(inventory));
+
         self.starts_quiet.fetch_or(std::mem::take(&mut book.ledger.has_stopped), Ordering::AcqRel);
         self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
         book.add_corrupted(&self.corrupted, self.journal.places().start);
@@ -214,9 +207,6 @@ impl Filling {
         book.start(&plan, self.journal.places().end);
         drop(plan);
 
-        if lacks_checkpoint {
-            book.note_lost_cursors(&self.journal, &self.inherited.lock());
-        }
         self.announce(book);
     }
 
@@ -230,11 +220,8 @@ impl Filling {
         }
 
         self.journal.start_window_offsets();
-        self.follow_records(book, inherited);
-
+        let adopted = self.follow_handovers(book, &inherited);
         book.add_lost(self.lost_until_ms());
-        let only_in_valkey_ms = self.lost_until_ms().filter(|_| book.ledger.valkey_knows_more);
-        book.ledger.doubts.set_lost_ms(self.journal.id().node().into(), only_in_valkey_ms);
 
         self.first_events.merge(&mut book.ledger.first_events_ms);
         book.store(&self.journal);
@@ -242,11 +229,22 @@ impl Filling {
             self.is_busy.store(true, Ordering::SeqCst);
             self.wake.notify_one();
         }
-        if !self.journal.windows().set_coverage(book.encode_coverage(&self.journal)) {
-            self.journal.windows().set_coverage(Vec::new());
+        self.generation.store(Arc::new(book.ledger.generation.clone()));
+        self.is_stale.store(book.ledger.stale_ms.is_some(), Ordering::Release);
+
+        let mut coverage = book.encode_coverage(&self.journal);
+        if coverage.len() > COVERAGE_BYTES_MAX {
+            coverage.clear();
             tracing::error!("the flows have too many windows, so all are partial: remove some");
         }
-        self.doubts.write().clone_from(&book.ledger.doubts);
+
+        let store = self.journal.windows();
+        if adopted.is_empty() {
+            store.set_note(book.encode_note());
+            store.set_coverage(coverage);
+        } else {
+            store.adopt(&adopted, coverage, book.encode_note());
+        }
         self.peers.notify_record();
     }
 

@@ -16,9 +16,6 @@ use verdict_experiments::event::OutcomeEvent;
 use verdict_experiments::label::Label;
 use verdict_experiments::reopenings::is_reopening;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget};
-use verdict_rules::WindowRead;
-use verdict_supervision::clock;
-use verdict_windows::{FirstDecision, Request, Scope};
 
 /// The events that one value of a decision's label adds to windows.
 #[derive(Debug)]
@@ -34,46 +31,15 @@ pub struct LabelEvents {
 }
 
 impl LabelEvents {
-    /// Writes and counts the events, unless the journal has a frame with their id. If another node has
-    /// counted the label, only the `lacking` windows get it. Blocking.
+    /// Writes and counts the events, unless the journal has a frame with their id. Blocking.
     pub(crate) fn append(
         &self,
         journal: &Journal,
         flow: &str,
         recorded: TimestampMs,
-        lacking: &[Arc<WindowRead>],
     ) -> Result<(), JournalError> {
-        let mut events = journal.name_events(flow, recorded, &self.events);
-
-        // A lost node's counts may have outlived its frame. Valkey recognises such a repeat itself.
-        if self.announcement(journal, flow).is_some() {
-            events.retain(|event| {
-                event.read.storage.in_valkey || lacking.iter().any(|read| **read == *event.read)
-            });
-        }
+        let events = journal.name_events(flow, recorded, &self.events);
         journal.append_window_events(self.once, flow, recorded, &events).map(drop)
-    }
-
-    /// Returns another node's announcement of the label.
-    pub(crate) fn announcement(&self, journal: &Journal, flow: &str) -> Option<FirstDecision> {
-        let hash = self.shared_id(journal, flow)?;
-        journal.windows().first_decision(hash, clock::now())
-    }
-
-    /// Makes batches announce the label as they announce a request, so that no other node counts it.
-    pub(crate) fn announce(&self, journal: &Journal, flow: &str) {
-        let Some(hash) = self.shared_id(journal, flow) else { return };
-        if journal.windows().first_decision(hash, clock::now()).is_some() {
-            return;
-        }
-
-        // No record has this id. It only dates the announcement.
-        let decision = DecisionId::new(clock::now(), 0, 0).0;
-        journal.windows().announce_missed(Scope::of_flow(flow), Request { hash, decision }, false);
-    }
-
-    fn shared_id(&self, journal: &Journal, flow: &str) -> Option<u128> {
-        journal.shared_request(flow, &format!("\0label {:x}", self.once))
     }
 
     /// Takes the events out, also of windows that a completed backfill has given them. Blocking.
@@ -172,14 +138,14 @@ pub(crate) fn take_out_label(
     id: DecisionId,
     outcomes: &[TimedOutcome],
 ) -> Result<(), JournalError> {
-    let reopenings = outcomes.iter().filter(|(_, outcome)| is_reopening(outcome.name)).count();
+    label_ids(id, outcomes).try_for_each(|once| own.take_out_window_events(once))
+}
 
-    for generation in 0..=reopenings {
-        for value in [LabelValue::Positive, LabelValue::Negative] {
-            own.take_out_window_events(once_id(id, value, generation))?;
-        }
-    }
-    Ok(())
+/// Returns the ids of all frames that a decision's label may have.
+pub(crate) fn label_ids(id: DecisionId, outcomes: &[TimedOutcome]) -> impl Iterator<Item = u128> {
+    let reopenings = outcomes.iter().filter(|(_, outcome)| is_reopening(outcome.name)).count();
+    let values = [LabelValue::Positive, LabelValue::Negative];
+    (0..=reopenings).flat_map(move |generation| values.map(|value| once_id(id, value, generation)))
 }
 
 fn once_id(id: DecisionId, value: LabelValue, generation: usize) -> u128 {

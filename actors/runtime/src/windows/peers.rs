@@ -89,8 +89,6 @@ pub enum FirstResponse {
     Conflict,
     /// The node has no such record, for example after its retention.
     Unknown,
-    /// The record is lost, but the windows count the request.
-    Lost,
 }
 
 /// The way to the first decisions of other members.
@@ -344,7 +342,7 @@ impl WindowPeers {
         self.departures.settled.load().contains(&node_id)
     }
 
-    /// Makes this node fetch again the counts of removed members that a lost checkpoint had.
+    /// Lets the removed members wait for their heirs, unless the store still has their parts.
     pub(crate) fn check_departures(&self, stored_origins: &[u64]) {
         self.departures.limit_to(stored_origins);
     }

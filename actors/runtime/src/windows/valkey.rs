@@ -9,15 +9,14 @@
 //! A reservation makes a limit exact among parallel requests, and expires. Only the journal's entries
 //! last, and a cursor lets each arrive once. A reader adds those of its own node that still wait.
 
-mod claims;
 mod client;
 mod connecting;
 mod cursor;
 mod discovery;
 mod feed;
+mod generations;
 mod key_read;
 mod losses;
-mod marks;
 mod reading;
 mod refill;
 mod scripts;
@@ -45,7 +44,7 @@ use crate::migrations::first_layout::{self, Sender};
 use crate::windows::filling::Filling;
 use client::Client;
 use connecting::{Credentials, read_addresses};
-pub(crate) use reading::{Lookup, RequestTrace};
+pub(crate) use reading::Lookup;
 use server_state::ServerState;
 use view::{Times, View};
 use writing::Storage;
@@ -169,8 +168,8 @@ impl Valkey {
         self.lanes.iter().filter(|lane| !lane.is_up.load(Ordering::Acquire)).count()
     }
 
-    /// Returns the time before which this Valkey has received nothing.
-    pub fn born_ms(&self) -> i64 {
+    /// Returns the time before which this generation has received nothing.
+    fn born_ms(&self) -> i64 {
         self.lanes.iter().map(|lane| lane.born_ms.load(Ordering::Relaxed)).min().unwrap_or(0)
     }
 
@@ -201,7 +200,9 @@ impl Valkey {
                     .to_owned(),
             );
         }
-        self.describe_refill().or_else(|| self.describe_loss())
+        self.describe_lack_of_room()
+            .or_else(|| self.describe_refill())
+            .or_else(|| self.describe_loss())
     }
 
     /// Returns whether a member has not written to this Valkey lately.

@@ -10,7 +10,7 @@ use verdict_config::Code;
 use verdict_consensus::{Log, PeerError};
 use verdict_windows::Origin;
 
-use super::witnesses::{self, StopReport};
+use super::stop_reports::{self, StopReport};
 use crate::duty::Agent;
 use crate::journals::is_refused;
 use crate::{Cluster, ClusterError};
@@ -73,7 +73,7 @@ impl Absence {
         }
         self.next_comparison = now + COMPARISON_INTERVAL;
 
-        for report in witnesses::request_reports(agent, self.node_id).await {
+        for report in stop_reports::request_reports(agent, self.node_id).await {
             match report {
                 StopReport::Holds(proof, pending) => {
                     if !pending.is_empty() {

@@ -47,7 +47,6 @@ impl Duty for AnnounceRequests {
         }
 
         let was_alone = exchange.was_alone.load(Ordering::Acquire);
-        let announced_before = self.announced.len();
         for journal in runtime.journals().owned() {
             let is_missing = was_alone || journal.role() != JournalRole::Own;
             if is_missing && !self.announced.contains(&journal.id()) {
@@ -57,10 +56,6 @@ impl Duty for AnnounceRequests {
                 }
                 self.announced.insert(journal.id());
             }
-        }
-
-        if self.announced.len() > announced_before {
-            runtime.windows().announce_recordless().await?;
         }
         Ok(Next::Period)
     }

@@ -1,15 +1,14 @@
-//! The parts of a backfill that need other members: replicas, and the batches of removed members.
+//! The backfill from the replicas of a member that is away.
 
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::windows::peers::WindowPeer;
 use verdict_actors::{ReplicaPage, ReplicaQuery};
-use verdict_consensus::Log;
 use verdict_journal::JournalRole;
 
 use super::key::{self, Fingerprint};
-use super::{WindowRequest, WindowResponse, relay};
+use super::{WindowRequest, WindowResponse};
 use crate::duty::{Agent, Duty, DutyResult, Next, report_failed_step};
 use crate::journals::{Source, sources};
 use crate::topic::Incoming;
@@ -37,7 +36,7 @@ pub(super) async fn respond(
     Ok(runtime.windows().read_replica(request.query, region).await?)
 }
 
-/// The duty that lets a backfill read the journals of members that are away or removed.
+/// The duty that lets a backfill read the journals of members that are away.
 pub(crate) struct BackfillFromMembers;
 
 impl Duty for BackfillFromMembers {
@@ -55,22 +54,9 @@ impl Duty for BackfillFromMembers {
 
         let peers = runtime.windows().window_peers();
         let mut away = Vec::clone(&peers.roster());
-        let has_roster = away.len() + 1 == cluster.log().members().members.len();
         away.retain(|peer| {
             peers.lag_of(peer.node_id).is_none_or(|lag| lag > peers.last_counts_wait())
         });
-
-        // The batch of each member has also brought its list of removed members.
-        if has_roster && away.is_empty() && runtime.windows().needs_batches() {
-            let departures = peers.departures();
-            for gone in departures.iter() {
-                relay::copy_from_all(cluster, runtime, &mut gone.clone()).await?;
-            }
-
-            let fetched = departures.iter().map(|gone| gone.node_id).collect();
-            runtime.windows().resume_inherited(fetched).await?;
-        }
-
         away.retain(|peer| runtime.windows().has_window_new_to(peer));
         if away.is_empty() {
             return Ok(Next::Period);

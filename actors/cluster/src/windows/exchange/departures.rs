@@ -7,11 +7,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_actors::Handle;
 use verdict_actors::windows::peers::WindowPeer;
+use verdict_config::definition::allows_region;
 use verdict_supervision::clock;
 use verdict_windows::Scope;
 use verdict_windows::lag::{Departure, Holding};
 
-use super::relay::{flows_of_region, served_flows};
+/// Returns the flows that this node's region serves.
+pub(super) fn served_flows(runtime: &Handle) -> BTreeSet<String> {
+    let state = runtime.serving();
+    let region = runtime.regions().region_in(&state).unwrap_or_default();
+    flows_of_region(runtime, region)
+}
+
+/// Returns the flows that a region serves.
+#[must_use]
+pub fn flows_of_region(runtime: &Handle, region: &str) -> BTreeSet<String> {
+    let state = runtime.serving();
+    let flows = state.flows.iter();
+    let served =
+        flows.filter(|(_, served)| allows_region(&served.flow.definition().regions, region));
+    served.map(|(name, _)| name.clone()).collect()
+}
+
+/// Returns whether this node waits for the heir of a removed member to bring the counts of a served flow.
+pub(super) fn lacks_counts(runtime: &Handle, gone: &Departure) -> bool {
+    served_flows(runtime).iter().any(|flow| gone.flows.get(flow) == Some(&Holding::Absent))
+}
 
 /// Returns a number that changes with a list of removed members, whose entries only grow.
 pub(super) fn digest(departures: &[Departure]) -> u64 {
@@ -70,7 +91,7 @@ pub(super) fn merge(runtime: &Handle, reported: Vec<Departure>) {
 }
 
 /// Merges an entry into the stored list. Blocking.
-pub(super) fn update(runtime: &Handle, departure: Departure) {
+fn update(runtime: &Handle, departure: Departure) {
     if let Err(error) = runtime.windows().window_peers().merge_departure(departure) {
         tracing::warn!(%error, "the list of removed members cannot be written: check the disk");
     }

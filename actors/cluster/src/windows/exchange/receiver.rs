@@ -390,7 +390,6 @@ impl Receiver {
         });
         let has_all = reported.len() == count;
         cluster.inner.windows.run_blocking(move || departures::merge(&runtime, reported)).await?;
-        cluster.inner.windows.departure_reported.notify_one();
         if has_all {
             self.departures_seen = digest;
         }

@@ -28,7 +28,6 @@ pub(crate) enum RetryResponse {
     Found { decision_id: String, revision: u64, outcome: Outcome, json: Vec<u8> },
     Conflict,
     Unknown,
-    Lost,
 }
 
 impl Topic for RetryRequest {
@@ -64,7 +63,6 @@ impl Topic for RetryRequest {
                 },
                 FirstResponse::Conflict => RetryResponse::Conflict,
                 FirstResponse::Unknown => RetryResponse::Unknown,
-                FirstResponse::Lost => RetryResponse::Lost,
             },
         )
     }
@@ -86,7 +84,6 @@ impl FirstDecisions for Cluster {
                     }))
                 }
                 RetryResponse::Conflict => FirstResponse::Conflict,
-                RetryResponse::Lost => FirstResponse::Lost,
                 RetryResponse::Unknown => FirstResponse::Unknown,
             })
         })

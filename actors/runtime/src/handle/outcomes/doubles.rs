@@ -57,24 +57,6 @@ impl Outcomes<'_> {
         self.handle.blocking("outcomes", read).await
     }
 
-    /// Returns the doubles from which outcomes were forwarded.
-    ///
-    /// # Errors
-    /// An error of the journal.
-    pub async fn doubles_of(
-        self,
-        forwarded: Vec<NewOutcomeInput>,
-    ) -> Result<Vec<DecisionId>, RuntimeError> {
-        let find = move |core: &RuntimeCore| {
-            let mut doubles = Vec::new();
-            for outcome in &forwarded {
-                doubles.extend(core.recording.journal.decision_of_outcome(&outcome.id)?);
-            }
-            Ok(doubles)
-        };
-        self.handle.blocking("outcomes", find).await
-    }
-
     /// Counts the labels of forwarded outcomes at their doubles, because the first decisions are lost.
     ///
     /// # Errors
@@ -123,7 +105,7 @@ pub(super) fn first_decision(
     Ok(core.recording.journal.first_of_double(id)?)
 }
 
-pub(super) fn read_forwarded(
+fn read_forwarded(
     core: &RuntimeCore,
     id: DecisionId,
 ) -> Result<Vec<NewOutcomeInput>, RuntimeError> {
@@ -146,10 +128,6 @@ pub(super) fn read_forwarded(
     let stored = core.recording.journal.outcomes_of(OutcomeTarget::Decision(id))?;
     if !stored.is_empty() {
         take_out_label(&core.journals.own, id, &stored_outcomes(&core.recording.journal, id)?)?;
-    }
-    if core.recording.journal.stands_in_for(id)?.is_some() {
-        super::labels::count_for_lost(core, id, first)?;
-        return Ok(Vec::new());
     }
     Ok(stored.into_iter().filter_map(forward).collect())
 }

@@ -13,8 +13,8 @@ use verdict_journal::{DecisionId, JournalRole, Sensitive};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
+use crate::windows::filling::Plan;
 use crate::windows::filling::imported::{ImportedRow, counted_flow, imported_label_events};
-use crate::windows::filling::{Plan, UncheckedEvent, UncheckedKind};
 use crate::windows::labels::{LabelEvents, TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
@@ -87,7 +87,7 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
     }
     // The first decision of the request gets the same outcomes, and counts them, unless it is lost.
     let lost = match cause {
-        Cause::NewOutcomes(_) => journal.stands_in_for(id)?,
+        Cause::NewOutcomes(_) => None,
         Cause::FirstIsLost(first) => Some(first),
     };
     if super::doubles::first_decision(core, id)? != lost {
@@ -133,24 +133,10 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
         if journal.role() != JournalRole::Own && journal.window_events_once(label.once)?.is_some() {
             continue;
         }
-        if lost.is_some() && core.journals.own.window_events_once(label.once)?.is_some() {
-            continue;
-        }
-
-        let (observed, outcome) = &outcomes[label.outcome];
-        let kind =
-            UncheckedKind::Label { observed_ms: observed.0, decided_ms: stored.written_at().0 };
-        let event = UncheckedEvent { received_ms: outcome.received_ms, kind };
-        core.filling.mark_replay_blocking(flow, event);
 
         // The window key must not change between the naming of the series and their frame.
-        let plan = core.filling.plan();
-        let lacking: Vec<_> = (label.announcement(&core.journals.own, flow).into_iter())
-            .flat_map(|first| core.filling.windows_without(&plan, flow, first.origin).into_values())
-            .collect();
-
-        label.append(&core.journals.own, flow, stored.written_at(), &lacking)?;
-        label.announce(&core.journals.own, flow);
+        let _plan = core.filling.plan();
+        label.append(&core.journals.own, flow, stored.written_at())?;
     }
     Ok(())
 }

@@ -172,13 +172,6 @@ impl IdMatch {
         !self.is_double && !self.is_test
     }
 
-    /// Returns whether the record counts instead of a double with its id, or has the better claim to.
-    #[must_use]
-    pub fn precedes(&self, double: DecisionId, request_known_ms: i64) -> bool {
-        let is_near = (DecisionId(self.id).at().0 - double.at().0).abs() <= request_known_ms;
-        is_near && !self.is_test && !self.is_import && (!self.is_double || self.id < double.0)
-    }
-
     /// Returns whether two nodes decided one request, because its retry went to the second one.
     fn is_same_request(&self, other: &Self) -> bool {
         let (own_id, other_id) = (DecisionId(self.id), DecisionId(other.id));
@@ -282,14 +275,6 @@ mod tests {
         let query = IdQuery { position: 0, flow: None, request_id: "a".to_owned(), outcome: 0 };
         let chosen = query.choose(matches.to_vec(), at_ms.map(TimestampMs), gap, 1);
         chosen.map(DecisionId::node).map_err(|fault| fault.code)
-    }
-
-    #[test]
-    fn a_first_record_precedes_its_double_for_as_long_as_ids_are_known() {
-        let double = DecisionId(decision(2 * DAY_MS, 2).id);
-
-        assert!(decision(0, 1).precedes(double, 3 * DAY_MS));
-        assert!(!decision(0, 1).precedes(double, DAY_MS));
     }
 
     #[test]

@@ -78,19 +78,6 @@ impl Windows<'_> {
         };
         self.handle.blocking("announcements", announce_all).await
     }
-
-    /// Does the same for the requests that restored windows count, although no journal has them.
-    ///
-    /// # Errors
-    /// The node is shutting down.
-    pub async fn announce_recordless(self) -> Result<(), RuntimeError> {
-        let announce_all = |core: &RuntimeCore| {
-            core.journals.own.windows().announce_recordless();
-            core.window_peers.notify_record();
-            Ok(())
-        };
-        self.handle.blocking("announcements", announce_all).await
-    }
 }
 
 fn list_retryable(core: &RuntimeCore, journal: &Journal) -> Result<Vec<DecisionId>, RuntimeError> {

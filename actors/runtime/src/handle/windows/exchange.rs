@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use verdict_journal::{Journal, StoredRecord};
-use verdict_supervision::clock;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
@@ -62,7 +61,6 @@ impl<'a> Windows<'a> {
             Ok(RequestTurn::Reserved(_)) => {
                 match self.core.inherited_response(flow, request_id, body_sha256) {
                     Ok(Some(response)) => Ok(FirstResponse::Found(Box::new(response))),
-                    Ok(None) if self.is_relayed(retry) => Ok(FirstResponse::Lost),
                     Ok(None) => Ok(FirstResponse::Unknown),
                     Err(RuntimeError::RequestIdConflict(_)) => Ok(FirstResponse::Conflict),
                     Err(error) => Err(error),
@@ -71,14 +69,5 @@ impl<'a> Windows<'a> {
             Err(RuntimeError::RequestIdConflict(_)) => Ok(FirstResponse::Conflict),
             Err(error) => Err(error),
         }
-    }
-
-    /// Returns whether a request came with the counts of a node that is gone.
-    fn is_relayed(self, retry: &Retry) -> bool {
-        let own = &self.core.journals.own;
-        let request = own.shared_request(&retry.flow, &retry.request_id);
-
-        let first = request.and_then(|request| own.windows().first_decision(request, clock::now()));
-        first.is_some_and(|first| first.is_relayed)
     }
 }

@@ -16,7 +16,7 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
 use crate::recording::Recording;
-use crate::windows::filling::{BackfillClaims, Filling, Sources};
+use crate::windows::filling::{Filling, Sources};
 
 /// Interval between two looks for statements of other members.
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
@@ -93,7 +93,7 @@ async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
         let version = [
             journal.windows().coverage_version(),
             filling.peers.roster_version(),
-            filling.peers.departures().len() as u64,
+            filling.peers.departures().iter().map(|gone| 1 + gone.flows.len() as u64).sum(),
             inherited as u64,
         ];
         let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
@@ -150,12 +150,5 @@ pub(super) fn with_sources<T>(core: &RuntimeCore, scan: impl FnOnce(Sources<'_>)
         flow_of(&RuntimeCore { recording, shared: Arc::clone(&core.shared) }, record, stored).ok()
     };
     let state = core.serving.state();
-    let claims = core.valkey.as_deref().map(|valkey| valkey as &dyn BackfillClaims);
-    scan(Sources {
-        filling: &core.filling,
-        recording: &core.recording,
-        state: &state,
-        flow_of: &compile,
-        claims,
-    })
+    scan(Sources { recording: &core.recording, state: &state, flow_of: &compile })
 }

@@ -177,9 +177,6 @@ impl Windows<'_> {
                 let journal = &core.recording.journal;
                 let has: Vec<bool> =
                     marks.iter().map(|mark| has_event(core, *mark)).collect::<Result<_, _>>()?;
-                for (mark, _) in marks.iter().zip(&has).filter(|(_, has)| !**has) {
-                    check_not_in_valkey(core, &flow, mark.at_ms)?;
-                }
                 Ok(KnownEvents {
                     has,
                     first_decision_ms: core.filling.import_turn.lock().find(journal, &flow)?,
@@ -219,20 +216,6 @@ fn check_size(events: usize) -> Result<(), RuntimeError> {
         return Err(RuntimeError::Invalid(format!("at most {EVENTS_MAX} events a request")));
     }
     Ok(())
-}
-
-/// Valkey keeps no ids, so it cannot tell an event that it has from a new one.
-fn check_not_in_valkey(core: &RuntimeCore, flow: &str, at_ms: i64) -> Result<(), RuntimeError> {
-    let born_ms = core.valkey.as_ref().map_or(0, |valkey| valkey.born_ms());
-    if !core.filling.may_be_only_in_valkey(flow, at_ms, born_ms) {
-        core.filling.note_refill(flow, at_ms);
-        return Ok(());
-    }
-    let detail = "these events could count twice: a node has lost records, and Valkey may have their \
-                  counts. To keep those counts and end windows_partial, accept the loss \
-                  that `verdict admin losses` lists, or import a file that has only its header, with \
-                  --complete-from. To count from your file, empty Valkey first";
-    Err(RuntimeError::Invalid(detail.to_owned()))
 }
 
 fn has_event(core: &RuntimeCore, mark: EventMark) -> Result<bool, RuntimeError> {
@@ -290,7 +273,6 @@ fn store(
                 result.elsewhere += u64::from(is_elsewhere(position));
             }
             Ok(row) => {
-                check_not_in_valkey(core, &import.flow, row.at.0)?;
                 let mark = EventMark { at_ms: row.at.0, ..mark };
                 result.uncounted += u64::from(!append(core, flow, row, mark)?);
                 if let Some(alias) = alias.map(|at| marks[at]).filter(|alias| *alias != mark) {

@@ -8,7 +8,7 @@ use verdict_windows::lag::Departure;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
-use crate::windows::filling::LostEvents;
+use crate::windows::filling::{LostEvents, OpenHandover};
 
 impl Windows<'_> {
     /// Makes all further decisions fail, also those that have begun. Blocking.
@@ -56,13 +56,32 @@ impl Windows<'_> {
         self.core.filling.keep_up(false);
     }
 
-    /// Ends the marks of a removed member whose records all have an heir, or are an accepted loss.
-    /// Blocking.
+    /// Returns the removed members whose counts have no heir, or whose marks only this node can end.
     ///
     /// # Errors
-    /// The disk fails.
-    pub fn settle(self, gone: Departure, may_lack_batches: bool) -> Result<(), RuntimeError> {
-        Ok(self.core.filling.settle(gone, may_lack_batches)?)
+    /// The node is shutting down.
+    pub async fn open_handovers(self) -> Result<Vec<OpenHandover>, RuntimeError> {
+        self.handle.blocking("filling", |core| Ok(core.filling.open_handovers())).await
+    }
+
+    /// Makes this node the heir of a removed member's counts, with the journals that it has of that member.
+    ///
+    /// # Errors
+    /// The node is shutting down, or the disk fails.
+    pub async fn adopt(self, gone: Departure) -> Result<(), RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        let adopting = self.handle.blocking("filling", move |core| {
+            Ok(core.filling.adopt(&gone, core.journals.owned().split_off(1))?)
+        });
+        adopting.await
+    }
+
+    /// Ends the marks of an adopted member whose records all have an owner, or are an accepted loss.
+    ///
+    /// # Errors
+    /// The node is shutting down, or the disk fails.
+    pub async fn settle(self, node_id: u64) -> Result<(), RuntimeError> {
+        self.handle.blocking("filling", move |core| Ok(core.filling.settle(node_id)?)).await
     }
 
     /// Ends the marks of each journal's unreadable records until its time. Then returns what the
@@ -82,34 +101,6 @@ impl Windows<'_> {
             Ok(core.filling.lost_events())
         });
         reviewing.await
-    }
-
-    /// Ends a doubt about the counts of inherited journals until a time.
-    ///
-    /// # Errors
-    /// The node is shutting down.
-    pub async fn accept_inherited_doubt(self, until_ms: i64) -> Result<(), RuntimeError> {
-        let accepting = self.handle.blocking("filling", move |core| {
-            core.filling.accept_inherited_doubt(until_ms);
-            Ok(())
-        });
-        accepting.await
-    }
-
-    /// Ends the doubt about Valkey's counts that began at `opened`, for the events until `covered`.
-    ///
-    /// # Errors
-    /// The node is shutting down.
-    pub async fn accept_valkey_doubt(
-        self,
-        opened: TimestampMs,
-        covered: TimestampMs,
-    ) -> Result<(), RuntimeError> {
-        let accepting = self.handle.blocking("filling", move |core| {
-            core.filling.accept_valkey_doubt(opened, covered);
-            Ok(())
-        });
-        accepting.await
     }
 
     /// Marks the windows that include events until a time.

@@ -1,6 +1,4 @@
-//! The runtime's side of backfills from replicas and inherited journals.
-
-use std::sync::atomic::Ordering;
+//! The runtime's side of backfills from the replicas of members that are away.
 
 use verdict_journal::JournalId;
 
@@ -55,23 +53,5 @@ impl Windows<'_> {
             .handle
             .blocking("filling", move |core| Ok(core.filling.add_from_replica(&gap, page)));
         adding.await
-    }
-
-    /// Returns whether an inherited journal waits for the batches that members have of removed ones.
-    #[must_use]
-    pub fn needs_batches(self) -> bool {
-        self.core.filling.needs_batches.load(Ordering::Acquire)
-    }
-
-    /// Ends that wait, after all members have passed on their batches of the `fetched` ones.
-    ///
-    /// # Errors
-    /// The node is shutting down, or the disk fails.
-    pub async fn resume_inherited(self, fetched: Vec<u64>) -> Result<(), RuntimeError> {
-        let _admitted = self.handle.admit()?;
-        let resuming = self
-            .handle
-            .blocking("filling", move |core| Ok(core.filling.resume_inherited(fetched)?));
-        resuming.await
     }
 }

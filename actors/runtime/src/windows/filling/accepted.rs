@@ -7,7 +7,7 @@ use verdict_supervision::clock;
 use super::Filling;
 use super::book::Book;
 use super::coverage::{self, Note, coverage_of};
-use super::ledger::{Cause, Entry, Loss, WindowId};
+use super::ledger::{Cause, Entry, Loss};
 
 /// What this node's windows lack because its state folder was restored, old or lost.
 #[derive(Debug, Clone, Copy, Default)]
@@ -20,12 +20,6 @@ pub struct LostEvents {
     pub accepted_ms: Option<i64>,
     /// When this node last lost a journal that another member counts again.
     pub recounted_ms: Option<i64>,
-    /// The time until which a window has an unknown share of an inherited journal.
-    pub doubted_ms: Option<i64>,
-    /// The start of the doubt about counts of lost records in Valkey, if it marks a window.
-    pub valkey_doubt_opened_ms: Option<i64>,
-    /// The time until which new requests can look like those that only Valkey has counted.
-    pub resends_until_ms: Option<i64>,
 }
 
 /// Returns the expired records before an accepted loss. A cursor has only its newest loss, which hid them.
@@ -48,65 +42,24 @@ impl Filling {
             Some(coverage_of(&self.journal, Some(peer.node_id)).get(&note)?.missing_until_ms)
         });
         let recounted_ms = recounts.max();
-        let only_in_valkey_ms = book.ledger.doubts.newest_loss_ms();
 
         Some(LostEvents {
             until_ms,
-            is_marked: !self.marked_windows(book, &Cause::Restored).is_empty(),
-            doubted_ms: self.doubted_until_ms(book),
-            valkey_doubt_opened_ms: self.valkey_doubt_opened_ms(book),
-            resends_until_ms: only_in_valkey_ms
-                .map(|at_ms| at_ms + self.journal.request_known_ms()),
+            is_marked: self.is_marked(book, &Cause::Restored),
             accepted_ms,
             recounted_ms,
         })
     }
 
-    /// Returns the windows that are partial for a cause.
-    fn marked_windows(&self, book: &Book, cause: &Cause) -> Vec<WindowId> {
+    /// Returns whether a window is partial for a cause.
+    fn is_marked(&self, book: &Book, cause: &Cause) -> bool {
         let now_ms = clock::now().0;
-        let mut marked = Vec::new();
-        for counter in self.plan.read().counters.values() {
-            if let Some(loss) = book.loss(counter.id).filter(|loss| loss.cause == *cause)
-                && coverage::partial_until_ms(counter.read.span(), loss.until_ms) > now_ms
-            {
-                marked.push(counter.id);
-            }
-        }
-        marked
-    }
-
-    /// Returns `None` during a backfill, which may still raise the time.
-    fn doubted_until_ms(&self, book: &Book) -> Option<i64> {
-        let windows = self.marked_windows(book, &Cause::Inherited).into_iter();
-        let cursors = windows.flat_map(|window| book.inherited_cursors(window));
-        let times = cursors.filter_map(|(_, cursor)| Some(cursor.loss.as_ref()?.until_ms));
-        times.max().filter(|_| !book.has_gap())
-    }
-
-    /// Returns `None` during a backfill, which would open the doubt again.
-    fn valkey_doubt_opened_ms(&self, book: &Book) -> Option<i64> {
-        let is_marked = !self.marked_windows(book, &Cause::Replayed).is_empty();
-        book.ledger.doubts.opened_ms().filter(|_| is_marked && !book.has_gap())
-    }
-
-    /// Ends a doubt about the counts of inherited journals until a time. Blocking.
-    pub(crate) fn accept_inherited_doubt(&self, accepted_ms: i64) {
-        let Some(book) = &mut self.known.lock().book else { return };
-
-        for pass in &book.passes {
-            for (&window, entry) in &book.ledger.windows {
-                if let Some(cursor) = book.progress.get_mut(&pass.cursor_id(window))
-                    && let Some(Loss { until_ms, cause: Cause::Inherited }) = cursor.loss
-                    && until_ms <= accepted_ms
-                {
-                    cursor.loss = hidden_loss(&pass.journal, entry, until_ms);
-                }
-            }
-        }
-
-        self.journal.windows().set_note(coverage::encode(&book.progress));
-        self.announce(book);
+        self.plan.read().counters.values().any(|counter| {
+            let loss = book.loss(counter.id).filter(|loss| loss.cause == *cause);
+            loss.is_some_and(|loss| {
+                coverage::partial_until_ms(counter.read.span(), loss.until_ms) > now_ms
+            })
+        })
     }
 
     /// Ends the marks of the damage that this start has found, as far as it is repaired. Blocking.
@@ -157,7 +110,6 @@ impl Filling {
         }
 
         if has_changed {
-            self.journal.windows().set_note(coverage::encode(&book.progress));
             self.announce(book);
         }
     }

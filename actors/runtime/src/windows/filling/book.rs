@@ -1,26 +1,24 @@
 //! The ledger with its cursors and its file, under one window key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_disk::parse_json;
 use verdict_disk::state_files::WINDOWS_GAPS;
-use verdict_journal::{Journal, JournalError, Place, content_hash};
+use verdict_journal::{Journal, JournalError, JournalId, Place, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
-use verdict_windows::COVERAGE_BYTES_MAX;
-use verdict_windows::lag::Departure;
+use verdict_windows::{COVERAGE_BYTES_MAX, RESTORED_ORIGINS};
 
-use super::coverage::{self, COMPLETE, Coverage, FILLING, Note, Part};
+use super::coverage::{self, COMPLETE, Coverage, FILLING, Note, Part, inventory_of};
 use super::first_events::{LONG_AGO_MS, coverage_id};
 use super::imported::import_flow;
-use super::inherited::{Pass, WHOLE};
+use super::inherited::{Inheritance, Pass};
+use super::inventory::{Inventory, WHOLE};
 use super::ledger::{Cause, Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
+use super::migrations;
 use super::plan::Plan;
-use super::restored::forwarded;
-use super::witnesses::list_ranges;
 use crate::migrations::window_ages::WindowAges;
 
 /// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
@@ -36,6 +34,7 @@ struct FileV1 {
 pub(super) struct Book {
     pub ledger: Ledger,
     pub progress: Progress,
+    pub inheritances: BTreeMap<u64, Inheritance>,
     /// The ledger as the file has it.
     stored: Option<Ledger>,
     /// The newest event of the series that still have an old name, by length and measure.
@@ -47,10 +46,6 @@ pub(super) struct Book {
     /// The number of inherited journals when they were last searched for flows.
     pub inherited_seen: usize,
     pub passes: Vec<Pass>,
-    /// The removed members whose batches this process has fetched from all other members.
-    pub fetched: Vec<u64>,
-    /// The removed members at the last announcement.
-    pub departures: Arc<Vec<Departure>>,
 }
 
 /// A part of a journal that a window lacks.
@@ -69,14 +64,32 @@ impl Unread<'_> {
 }
 
 impl Book {
-    /// Deletes the ledger, so that every window is filled from the whole journal.
-    pub fn forget(journal: &Journal) {
+    /// Deletes the ledger, so that every window is filled from the whole journal. Returns the values that
+    /// do not depend on this node's counts.
+    pub fn forget(journal: &Journal) -> Option<Inventory> {
+        let found = WINDOWS_GAPS.read(journal.folder(), parse_json::<FileV1>).intact();
         let _ = std::fs::remove_file(WINDOWS_GAPS.path(journal.folder()));
+
+        let Ledger { key, adoptions, frozen_ms, generation, stale_ms, .. } = found?.ledger;
+        let has_key = journal.window_key().is_some_and(|secret| hash_key(&secret) == key);
+        has_key.then(|| Inventory {
+            adoptions,
+            frozen_ms,
+            generation,
+            stale_ms,
+            ..Inventory::default()
+        })
     }
 
     /// Reads the ledger of a key. Without one, every window of the plan lacks the whole journal.
-    pub fn open(journal: &Journal, key: &[u8; 32], plan: &Plan, ages: &WindowAges) -> Self {
-        let key = content_hash(&[b"window ledger", &key[..]].concat()) as u64;
+    pub fn open(
+        journal: &Journal,
+        key: &[u8; 32],
+        plan: &Plan,
+        ages: &WindowAges,
+        inherited: &[Journal],
+    ) -> Self {
+        let key = hash_key(key);
         let found = WINDOWS_GAPS.read(journal.folder(), parse_json::<FileV1>);
         let ages = (!found.is_corrupted()).then_some(ages);
         let stored = found.intact().map(|file| file.ledger);
@@ -95,23 +108,62 @@ impl Book {
         };
         let end = journal.places().end;
         ledger.cut_to(end);
-        let mut progress: Progress = coverage::decode(&journal.windows().note());
+
+        let note = coverage::decode_pair(&journal.windows().note());
+        let is_of_earlier_release = matches!(note, Some((_, None)));
+        let (mut progress, inheritances): (Progress, _) = note.unwrap_or_default();
         for (_, cursor) in progress.iter_mut().filter(|(id, _)| ledger.windows.contains_key(id)) {
             cursor.filled = cursor.filled.min(end);
         }
-        journal.windows().set_note(coverage::encode(&progress));
-        let (old_names, measures, records) = Default::default();
-        Self {
+
+        let mut book = Self {
             ledger,
             progress,
+            inheritances: inheritances.unwrap_or_default(),
             stored,
-            old_names,
-            measures,
-            records,
+            old_names: BTreeMap::new(),
+            measures: BTreeMap::new(),
+            records: BTreeMap::new(),
             inherited_seen: 0,
             passes: Vec::new(),
-            fetched: Vec::new(),
-            departures: Arc::default(),
+        };
+        if is_of_earlier_release {
+            migrations::add_inheritances(&mut book, inherited);
+        }
+
+        // The checkpoint has a copy of what a lost ledger had.
+        if let Some(inventory) = inventory_of(journal, None).filter(|_| book.stored.is_none()) {
+            book.take_back(inventory);
+        }
+        book
+    }
+
+    /// Takes the values of this node's own earlier inventory.
+    pub fn take_back(&mut self, inventory: Inventory) {
+        self.ledger.follow(&inventory);
+        self.ledger.stale_ms = self.ledger.stale_ms.max(inventory.stale_ms);
+        self.ledger.adoptions.extend(inventory.adoptions);
+    }
+
+    /// Returns the bytes that a checkpoint stores with the counts.
+    pub fn encode_note(&self) -> Vec<u8> {
+        coverage::encode(&(&self.progress, &self.inheritances))
+    }
+
+    /// Returns the time before which a journal has dropped records that a window counts.
+    pub fn expired_ms(&self, journal: &Journal) -> Option<i64> {
+        let flows: BTreeSet<&String> =
+            self.ledger.windows.values().filter_map(|entry| entry.flow.as_ref()).collect();
+        let times =
+            flows.into_iter().filter_map(|flow| journal.dropped_after(flow, Place::default()));
+        times.map(|at| at.0).max()
+    }
+
+    /// Freezes the buckets whose records have expired.
+    pub fn follow_retention(&mut self, own: &Journal, inherited: &[Journal]) {
+        let of_inherited = inherited.iter().filter_map(|journal| self.expired_ms(journal));
+        if let Some(expired_ms) = of_inherited.chain(self.expired_ms(own)).max() {
+            self.ledger.freeze_expired(expired_ms, clock::now().0);
         }
     }
 
@@ -200,14 +252,12 @@ impl Book {
         for (id, counter) in &plan.counters {
             let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
-                began_ms: Some(clock::now().0),
                 window_ms: counter.read.window_ms,
                 stopped: Some((Place::default(), flow.at_ms)),
                 ..Entry::default()
             });
             entry.flow = Some(counter.flow().to_owned());
             entry.in_valkey = counter.read.storage.in_valkey;
-            entry.counts_labels = counter.read.counts_labels();
             entry.start(end);
             self.measures.insert(*id, WindowMeasure::of(counter.read.function));
         }
@@ -251,70 +301,66 @@ impl Book {
     /// Returns the events that a filled window lacks for good.
     pub fn loss(&self, id: WindowId) -> Option<Loss> {
         let entry = self.ledger.windows.get(&id)?;
-        let left_ms = self.old_names.get(&(entry.window_ms, *self.measures.get(&id)?));
-        let lost_ms = entry.lost_ms.filter(|_| entry.lost_ms > self.ledger.accepted_ms);
-        let of_folder = lost_ms.map(|until_ms| Loss { until_ms, cause: Cause::Restored });
+        let marks = [
+            (entry.lost_ms.filter(|_| entry.lost_ms > self.ledger.accepted_ms), Cause::Restored),
+            (entry.removal_ms, Cause::RemovedMember),
+            (self.ledger.stale_ms.filter(|_| entry.in_valkey), Cause::Stale),
+        ];
+        let marks = marks.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let inherited = self.inherited_cursors(id).filter_map(|(_, cursor)| cursor.loss.clone());
-        let uncounted = self.ledger.uncounted.values();
-        let uncounted = uncounted.map(|&until_ms| Loss { until_ms, cause: Cause::RemovedMember });
-        let inherited = inherited.chain(uncounted);
+
+        // The last of equal times wins, and only the loss of the state folder can be accepted.
+        self.loss_with(id, inherited.chain(marks.rev()).collect())
+    }
+
+    /// Returns the same for this node's own journal, without the marks that a later step ends.
+    pub fn own_loss(&self, id: WindowId) -> Option<Loss> {
+        self.loss_with(id, Vec::new())
+    }
+
+    fn loss_with(&self, id: WindowId, further: Vec<Loss>) -> Option<Loss> {
+        let entry = self.ledger.windows.get(&id)?;
+        let left_ms = self
+            .measures
+            .get(&id)
+            .and_then(|measure| self.old_names.get(&(entry.window_ms, *measure)));
         let of_fill = self.progress.get(&id).and_then(|cursor| cursor.loss.as_ref());
-        let loss = entry.loss(of_fill, left_ms.copied(), inherited.chain(of_folder).collect());
-
-        // The last of equal times wins. So a doubt is named only after the restore's loss is accepted,
-        // and one acceptance does not cover both.
-        let losses = self.replayed(entry).into_iter().chain(loss).chain(self.doubled(entry));
-        losses.max_by_key(|loss| loss.until_ms)
+        entry.loss(of_fill, left_ms.copied(), further)
     }
 
-    fn doubled(&self, entry: &Entry) -> Option<Loss> {
-        let is_refilled = self.ledger.refilled.contains(entry.flow.as_ref()?);
-        let may_have_both = entry.in_valkey && is_refilled && self.ledger.valkey_knows_more;
-        Some(Loss { until_ms: entry.lost_ms.filter(|_| may_have_both)?, cause: Cause::Doubled })
-    }
-
-    fn replayed(&self, entry: &Entry) -> Option<Loss> {
-        let flow = entry.flow.as_deref().filter(|_| entry.in_valkey)?;
-        Some(Loss { until_ms: self.ledger.doubts.doubted_ms(flow)?, cause: Cause::Replayed })
-    }
-
-    /// Returns the time until which a window's counts in Valkey may be wrong, whatever the journals have.
-    pub fn valkey_mark_ms(&self, id: WindowId) -> Option<i64> {
-        let entry = self.ledger.windows.get(&id).filter(|entry| entry.in_valkey)?;
-        let of_counts = entry.loss(None, None, Vec::new());
-        let of_counts =
-            of_counts.filter(|loss| matches!(loss.cause, Cause::Valkey | Cause::Corrected));
-
-        let losses = of_counts.into_iter().chain(self.replayed(entry)).chain(self.doubled(entry));
-        losses.map(|loss| loss.until_ms).max()
-    }
-
-    /// Returns the coverage with its notes, as batches carry it.
+    /// Returns the coverage with its notes and the inventory, as batches carry them.
     pub fn encode_coverage(&self, own: &Journal) -> Vec<u8> {
         let mut parts = self.coverage();
+        parts.insert(Note::Generation.id(0, 0), Part::note(self.ledger.generation.id));
         if self.ledger.has_stopped {
             parts.insert(Note::Stopped.id(0, 0), Part::note(0));
         }
-
-        // Members rely on these ranges, so they must outlast a crash.
-        parts.extend(self.stored.iter().flat_map(list_ranges));
-        parts.extend(self.list_backlogs(own));
-        if let Some(until_ms) = self.ledger.doubts.lost_ms(own.id().node().into()) {
-            parts.insert(Note::OnlyInValkey.id(0, 0), Part::note(until_ms));
+        for (&id, &at_ms) in self.ledger.abandoned.iter().filter(|(id, _)| self.has_begun(**id)) {
+            let note = parts
+                .entry(Note::Recounts.id(JournalId(id).node().into(), 0))
+                .or_insert(Part::note(at_ms));
+            note.missing_until_ms = at_ms.max(note.missing_until_ms);
         }
 
-        let mut all = self.offsets(own);
-        all.extend(&parts);
+        let mut inventory = Inventory {
+            written: Some(own.id().0),
+            journals: self.list_shares(own),
+            adoptions: self.ledger.adoptions.clone(),
+            frozen_ms: self.ledger.frozen_ms,
+            generation: self.ledger.generation.clone(),
+            stale_ms: self.ledger.stale_ms,
+            is_migrated: false,
+        };
+        inventory.adoptions.retain(|origin, _| !RESTORED_ORIGINS.contains(origin));
 
-        // Members must tell the restored windows from later ones, although this node has both.
-        let is_superseded = |id: &WindowId| all.contains_key(id) && !self.measures.contains_key(id);
-        let mut with_restored = forwarded(own, is_superseded);
-        with_restored.extend(all);
-        with_restored.insert(Note::Writes.id(0, 0), Part::note(own.id().0.cast_signed()));
+        let bytes = coverage::encode(&(&parts, &inventory));
+        if bytes.len() <= COVERAGE_BYTES_MAX {
+            return bytes;
+        }
 
-        // Without the offsets, an heir treats the journals like those of an earlier release.
-        let bytes = coverage::encode(&with_restored);
-        if bytes.len() <= COVERAGE_BYTES_MAX { bytes } else { coverage::encode(&parts) }
+        // Without the journals, an heir keeps no bucket.
+        inventory.journals.clear();
+        coverage::encode(&(&parts, &inventory))
     }
 
     fn coverage(&self) -> Coverage {
@@ -357,6 +403,10 @@ impl Book {
             tracing::warn!(%error, file, "the gaps of windows cannot be written: check the disk");
         }
     }
+}
+
+fn hash_key(key: &[u8; 32]) -> u64 {
+    content_hash(&[b"window ledger", &key[..]].concat()) as u64
 }
 
 /// Returns the time of a flow's newest decision or import; the present if the journal is unreadable.

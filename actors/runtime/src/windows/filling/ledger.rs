@@ -4,15 +4,17 @@
 //! gap would make a window too small unnoticed. [`Progress`] is part of the windows' checkpoint, so
 //! a crash loses a cursor together with the events that it stands for.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::time::DAY_MS;
 use verdict_journal::Place;
 use verdict_rules::window::EVER_MS;
+use verdict_windows::Frozen;
+use verdict_windows::valkey::Generation;
 
-use super::doubts::Doubts;
+use super::inventory::Inventory;
 
 /// Hash of a window's definition. It is equal on all nodes.
 pub(super) type WindowId = u64;
@@ -55,19 +57,16 @@ pub(super) enum Cause {
     Corrected,
     /// Valkey has lost events, and the journals cannot send them again.
     Valkey,
-    /// The window may lack records of an inherited journal, and a backfill could count others twice.
+    /// An earlier owner of a journal lacked the events, or frozen buckets may lack them.
     Inherited,
-    /// Valkey has the counts of lost records, and the same events may have been added again.
-    Doubled,
-    /// The same for requests, labels and backfills, or a mark from before the restore. The counts may as
-    /// well be right, so an operator can accept this doubt.
-    Replayed,
+    /// Valkey has counts of lost records, and its next generation has not begun.
+    Stale,
 }
 
 impl Cause {
     /// Returns whether an import can complete the window.
     pub const fn ends_by_import(&self) -> bool {
-        !matches!(self, Self::Corrected | Self::Doubled | Self::Replayed)
+        !matches!(self, Self::Corrected | Self::Stale)
     }
 }
 
@@ -116,9 +115,6 @@ pub(super) struct Entry {
     pub window_ms: u64,
     /// The parts of the journal that were written while the window did not count, ascending.
     pub gaps: Vec<Range<Place>>,
-    /// Time of the window's first start, unless it is older than the ledger.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub began_ms: Option<i64>,
     /// Place and time since which the window does not count.
     pub stopped: Option<(Place, i64)>,
     /// Whether the window had series under the node's own names.
@@ -140,20 +136,15 @@ pub(super) struct Entry {
     /// Whether the window is in Valkey.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_valkey: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub counts_labels: bool,
     /// Time until which Valkey has lost events for good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valkey_lost_ms: Option<i64>,
-    /// Time of the newest record that the window lacks, and that an inherited journal has.
+    /// The last frame of its backfill into Valkey.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_step: Option<Place>,
+    /// The mark of an earlier release for an inherited journal, which a migration turns into a scan.
+    #[serde(default, skip_serializing)]
     pub inherited_ms: Option<i64>,
-    /// For each journal, the offset up to which this node has announced a backfill into Valkey.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub begun: BTreeMap<u64, Place>,
-    /// The same for the backfills of other members.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub witnessed: BTreeMap<u64, Place>,
 }
 
 impl Entry {
@@ -175,7 +166,7 @@ impl Entry {
 
     /// Returns the loss that lasts longest. `of_fill` is the one that the fill met, and `left_ms` the
     /// newest event of the series that may be this window's and still have an old name. `further` has
-    /// the losses of inherited journals and of the state folder.
+    /// the losses of other journals and of the state folder.
     pub fn loss(
         &self,
         of_fill: Option<&Loss>,
@@ -190,18 +181,14 @@ impl Entry {
         let of_fill =
             of_fill.cloned().map(|loss| Loss { until_ms: loss.until_ms.min(renamed_ms), ..loss });
         let others = [
-            (self.removal_ms, Cause::RemovedMember),
             (self.valkey_lost_ms, Cause::Valkey),
             (self.corrected_ms, Cause::Corrected),
-            (self.inherited_ms, Cause::Inherited),
             (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
         ];
         let others =
             others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
         let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
             _ if !loss.cause.ends_by_import() => loss,
-            // An import skips these records, and the backfill adds them.
-            _ if Some(loss.until_ms) == self.inherited_ms => loss,
             Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
             None => loss,
         };
@@ -214,11 +201,12 @@ impl Entry {
     }
 }
 
-/// The state of the counts that a restore has given to the first node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum RestoredCounts {
-    Held,
-    Lost,
+/// The handover of a removed member's counts to this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Adoption {
+    pub frozen: Frozen,
+    /// Whether all its records have an owner, or are an accepted loss. Its marks then end on all nodes.
+    pub is_settled: bool,
 }
 
 /// The gaps of all windows under one window key.
@@ -233,14 +221,6 @@ pub(super) struct Ledger {
     /// The segments in which recovery has skipped records. No index has them, so no scan meets them.
     pub corrupted: Vec<Range<Place>>,
     pub windows: BTreeMap<WindowId, Entry>,
-    /// The flows that have got past events since the journal lost records.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub refilled: BTreeSet<String>,
-    /// Whether Valkey is older than that loss, and so has counts that no journal has.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub valkey_knows_more: bool,
-    #[serde(default, skip_serializing_if = "Doubts::is_empty")]
-    pub doubts: Doubts,
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub first_events_ms: BTreeMap<String, i64>,
@@ -259,18 +239,18 @@ pub(super) struct Ledger {
     /// The journals that a member has lost together with their counts, each with the time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub abandoned: BTreeMap<u64, i64>,
-    /// The inherited journals whose last events may be in no batch.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub unsent: BTreeSet<u64>,
-    /// The inherited journals whose cursors this node has lost with its checkpoint, each with the time.
+    /// The origins whose parts this node has claimed. A crash repeats their adoption.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub uncounted: BTreeMap<u64, i64>,
-    /// The inherited journals that have cursors, each with the time since which its folder is gone.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub planned: BTreeMap<u64, Option<i64>>,
-    /// `None` in a cluster that no restore has created.
+    pub adoptions: BTreeMap<u64, Adoption>,
+    /// The time until which no rebuild drops a bucket, because some member may lack its records. It only rises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restored_counts: Option<RestoredCounts>,
+    pub frozen_ms: Option<i64>,
+    /// The newest generation in Valkey that this node has heard of.
+    #[serde(default)]
+    pub generation: Generation,
+    /// The time at which this node detected that Valkey has counts of lost records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_ms: Option<i64>,
 }
 
 impl Ledger {
@@ -294,15 +274,32 @@ impl Ledger {
         }
     }
 
-    /// Marks the windows in Valkey, which was emptied while it alone had events until `lost_ms`.
-    pub fn lose_kept_counts(&mut self, lost_ms: i64, emptied_ms: i64, now_ms: i64) {
-        for entry in self.windows.values_mut().filter(|entry| entry.in_valkey) {
-            entry.valkey_lost_ms = entry.valkey_lost_ms.max(Some(lost_ms));
+    /// Takes the values that all members share from another inventory.
+    pub fn follow(&mut self, inventory: &Inventory) {
+        self.frozen_ms = self.frozen_ms.max(inventory.frozen_ms);
+        if inventory.generation > self.generation {
+            self.generation = inventory.generation.clone();
+        }
+    }
 
-            // An earlier statement that the past is complete rested on those counts.
-            if entry.statement.is_some_and(|stated| (lost_ms..emptied_ms).contains(&stated.at_ms)) {
-                entry.statement = Some(Statement { at_ms: now_ms, from_ms: now_ms });
-            }
+    /// Freezes the buckets of expired records, and an eighth of the time since, because retention goes on
+    /// during a rebuild. The time rises in steps, so that the inventory seldom changes.
+    pub fn freeze_expired(&mut self, expired_ms: i64, now_ms: i64) {
+        let reserve_ms = now_ms.saturating_sub(expired_ms).max(0) / 8;
+        if self.frozen_ms < Some(expired_ms + reserve_ms / 2) {
+            self.frozen_ms = Some(expired_ms + reserve_ms);
+        }
+    }
+
+    /// Returns the buckets that a rebuild keeps.
+    pub fn frozen(&self) -> Frozen {
+        self.frozen_ms.map_or(Frozen::Nothing, Frozen::Until)
+    }
+
+    /// Notes that Valkey may have counts of lost records.
+    pub fn mark_stale(&mut self, now_ms: i64) {
+        if self.windows.values().any(|entry| entry.in_valkey) {
+            self.stale_ms = self.stale_ms.max(Some(now_ms));
         }
     }
 
@@ -390,6 +387,21 @@ mod tests {
         assert!(is_marked(Cause::Unreadable));
         assert!(is_marked(Cause::Field("fee".to_owned())));
         assert!(!is_marked(Cause::Age));
+    }
+
+    #[test]
+    fn the_frozen_time_stays_ahead_of_retention_and_rises_in_steps() {
+        let mut ledger = Ledger::default();
+        assert_eq!(ledger.frozen(), Frozen::Nothing);
+
+        let mut times = Vec::new();
+        for day in 0..90 {
+            ledger.freeze_expired(day * DAY_MS, (day + 80) * DAY_MS);
+            assert!(ledger.frozen() >= Frozen::Until((day + 5) * DAY_MS));
+            times.push(ledger.frozen());
+        }
+        times.dedup();
+        assert_eq!(times.len(), 15);
     }
 
     #[test]

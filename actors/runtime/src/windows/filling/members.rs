@@ -3,16 +3,17 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use verdict_journal::{Journal, JournalError};
+use verdict_journal::JournalId;
 use verdict_supervision::clock;
-use verdict_windows::Scope;
 use verdict_windows::lag::{Departure, Holding};
+use verdict_windows::{Frozen, Scope};
 
 use super::Filling;
-use super::book::{Book, last_record_ms};
-use super::coverage::{self, Coverage, FILLING, Note, coverage_of};
-use super::ledger::{Entry, WindowId};
-use super::witnesses::witness_ranges;
+use super::book::Book;
+use super::coverage::{Coverage, FILLING, Note, coverage_of, inventory_of};
+use super::handover::Inventories;
+use super::inventory::WHOLE;
+use super::ledger::{Adoption, Entry, WindowId};
 use crate::windows::peers::WindowPeer;
 
 /// The time after which the coverage of a new member counts, even if it lacks a window.
@@ -67,13 +68,11 @@ impl Filling {
         coverage_of(&self.journal, Some(node_id)).contains_key(&Note::Stopped.id(0, 0))
     }
 
-    /// Notes the journal that a member writes, its backfills, and the end of its join.
+    /// Notes the journal that a member writes, and the end of its join.
     pub(super) fn follow_member(&self, book: &mut Book, peer: &WindowPeer, coverage: &Coverage) {
-        if let Some(part) = coverage.get(&Note::Writes.id(0, 0)) {
-            let lost = coverage.get(&Note::OnlyInValkey.id(0, 0));
-            book.ledger.doubts.set_lost_ms(peer.node_id, lost.map(|note| note.missing_until_ms));
-
-            let journal = part.missing_until_ms.cast_unsigned();
+        if let Some(journal) =
+            inventory_of(&self.journal, Some(peer.node_id)).and_then(|inventory| inventory.written)
+        {
             let earlier = book.ledger.writers.insert(peer.node_id, journal);
 
             // The transfer of the member's new parts has dropped the counts of its earlier journal.
@@ -84,8 +83,6 @@ impl Filling {
             }
         }
 
-        witness_ranges(&mut book.ledger, coverage);
-
         if peer.quiet.is_new() {
             let has_all = self.plan.read().counters.keys().all(|id| is_filled(coverage, *id));
             let is_late = peer.quiet.until().unwrap_or_default() + JOINING_MAX < self.peers.now();
@@ -95,57 +92,46 @@ impl Filling {
         }
     }
 
-    /// Plans the backfill from inherited journals, and marks the windows that wait for an heir.
-    pub(super) fn follow_records(&self, book: &mut Book, mut inherited: Vec<Journal>) {
-        book.departures = self.peers.departures();
-
-        let count = inherited.len();
-        inherited.retain(|journal| !self.waits_for_batches(book, journal));
-
-        // A member passes on the batches of a removed one only after it has noted the removal.
-        let is_reported = |gone: &Departure| {
-            self.peers.is_settled(gone.node_id) || self.has_all_reports(gone.node_id)
-        };
-        let must_fetch = inherited.len() < count && book.departures.iter().all(is_reported);
-        self.needs_batches.store(must_fetch, Ordering::Release);
-
-        inherited.retain(|journal| self.has_final_offsets(book, journal));
-        if book.plan_inherited(&self.journal, &inherited) {
-            self.needs_checkpoint.store(true, Ordering::Release);
-        }
-
-        let is_doubled = book.follow_recovered_counts(&self.journal);
-        if book.follow_restored_counts(&self.journal) || is_doubled {
-            self.journal.windows().set_note(coverage::encode(&book.progress));
-            self.needs_checkpoint.store(true, Ordering::Release);
-        }
-
+    /// Sets and ends the marks of removed members.
+    pub(super) fn follow_departures(&self, book: &mut Book, others: &Inventories) {
         book.ledger.windows.values_mut().for_each(|entry| entry.removal_ms = None);
+
         for gone in self.peers.departures().iter() {
+            let adoption = others.find_adoption(book, gone.node_id);
+            if let Some(adoption) = adoption
+                && self.journal.windows().is_adopted(gone.node_id)
+                && !self.peers.is_settled(gone.node_id)
+            {
+                self.follow_heir(book, gone, adoption);
+            }
+
             if !self.peers.is_settled(gone.node_id) {
-                self.mark_unsettled(book, gone);
-                self.apply_statements(book, gone);
+                self.mark_unfilled(book, gone, adoption);
             }
         }
     }
 
-    /// Returns whether this node has all that it will learn about what a journal's writer has counted.
-    fn has_final_offsets(&self, book: &Book, journal: &Journal) -> bool {
-        let writer = u64::from(journal.id().node());
-        if book.ledger.writers.get(&writer) != Some(&journal.id().0) {
-            return true;
+    /// Notes that the heir's part has brought the counts of a removed member.
+    fn follow_heir(&self, book: &Book, gone: &Departure, adoption: Adoption) {
+        let mut adopted = gone.clone();
+        let received =
+            if adoption.frozen == Frozen::All { Holding::Complete } else { Holding::Partial };
+        for (flow, holding) in &mut adopted.flows {
+            if *holding == Holding::Absent {
+                *holding = received;
+            }
+            if self.is_imported(book, gone, flow) {
+                *holding = Holding::Complete;
+            }
         }
 
-        // After a crash of this node, only other members may have the writer's batches.
-        let has_batches = !coverage_of(&self.journal, Some(writer)).is_empty();
-        let has_left = self.peers.roster().iter().all(|peer| peer.node_id != writer);
-        has_left && (has_batches || self.peers.is_settled(writer))
-    }
-
-    /// Returns the journal that a member wrote last, if this node has inherited it.
-    fn inherited_from(&self, book: &Book, node_id: u64) -> Option<Journal> {
-        let written = *book.ledger.writers.get(&node_id)?;
-        self.inherited.lock().iter().find(|journal| journal.id().0 == written).cloned()
+        let stored = match adoption.is_settled {
+            true => self.peers.settle(gone.node_id),
+            false => self.peers.merge_departure(adopted),
+        };
+        if let Err(error) = stored {
+            tracing::warn!(%error, "the list of removed members cannot be written: check the disk");
+        }
     }
 
     /// Returns the other nodes that have sent a batch, also if a crash has lost it. Blocking.
@@ -154,84 +140,49 @@ impl Filling {
         known.book.iter().flat_map(|book| book.ledger.writers.keys()).copied().collect()
     }
 
-    /// Marks the windows that a removed member had not filled. Its heir also marks those that may
-    /// lack the member's last events, because only the heir can add them.
-    fn mark_unsettled(&self, book: &mut Book, gone: &Departure) {
-        let coverage = coverage_of(&self.journal, Some(gone.node_id));
+    /// Marks the windows that lack records of a removed member, until an owner's scan marks them.
+    fn mark_unfilled(&self, book: &mut Book, gone: &Departure, adoption: Option<Adoption>) {
+        let store = self.journal.windows();
         let had_batches = book.ledger.writers.contains_key(&gone.node_id)
-            || self.journal.windows().cursor(gone.node_id).epoch() != 0;
-        if !had_batches {
-            // The members that had its batches announce what it lacked, and may have settled it long ago.
-            return;
-        }
+            || store.cursor(gone.node_id).epoch() != 0;
+        let coverage = coverage_of(&self.journal, Some(gone.node_id));
 
-        let inherited = self.inherited_from(book, gone.node_id);
-        let was_current = gone.flows.values().any(|holding| *holding == Holding::Complete);
-        for (id, entry) in &mut book.ledger.windows {
+        let of_member = book
+            .inheritances
+            .iter()
+            .filter(|(id, _)| u64::from(JournalId(**id).node()) == gone.node_id);
+        let absent: Vec<_> = of_member.filter(|(_, known)| known.end.is_none()).collect();
+        let lacks_past = |window: WindowId| match adoption {
+            Some(_)
+                if store.is_adopted(gone.node_id)
+                    || book.ledger.adoptions.contains_key(&gone.node_id) =>
+            {
+                absent.iter().any(|(_, known)| known.shares.of(window).offset != WHOLE)
+            }
+            // Without batches, the members that had them announce what it lacked.
+            _ => had_batches && !is_filled(&coverage, window),
+        };
+
+        for (window, entry) in &mut book.ledger.windows {
             let Some(flow) = &entry.flow else { continue };
             let first_ms = book.ledger.first_events_ms.get(flow).copied();
-            let lacks_past = !is_filled(&coverage, *id) && first_ms <= Some(gone.removed_at.0);
-            let lacks_end = inherited.as_ref().is_some_and(|journal| match gone.flows.get(flow) {
-                Some(holding) => *holding == Holding::Partial,
-                None => !entry.in_valkey && !was_current && last_record_ms(journal, flow).is_some(),
-            });
-
-            if lacks_past || lacks_end {
+            if first_ms <= Some(gone.removed_at.0) && lacks_past(*window) {
                 entry.removal_ms = entry.removal_ms.max(Some(gone.removed_at.0));
             }
         }
     }
 
-    /// Ends the gap of a removed member in the flows that an import has completed since.
-    fn apply_statements(&self, book: &Book, gone: &Departure) {
-        let mut stated = gone.clone();
-        for (flow, holding) in &mut stated.flows {
-            let newest = self.journal.windows().newest_event(gone.node_id, Scope::of_flow(flow));
-            let gap_start = newest.unwrap_or(gone.removed_at);
-            let covers_gap = |entry: &Entry| {
-                let statement = entry.statement.filter(|_| entry.flow.as_ref() == Some(flow));
-                statement.is_some_and(|statement| {
-                    statement.from_ms <= gap_start.0 && gone.removed_at.0 <= statement.at_ms
-                })
-            };
+    /// Returns whether an import has completed a flow since the last event of a removed member.
+    fn is_imported(&self, book: &Book, gone: &Departure, flow: &str) -> bool {
+        let newest = self.journal.windows().newest_event(gone.node_id, Scope::of_flow(flow));
+        let gap_start = newest.unwrap_or(gone.removed_at);
 
-            if *holding == Holding::Partial && book.ledger.windows.values().any(covers_gap) {
-                *holding = Holding::Complete;
-            }
-        }
-
-        if let Err(error) = self.peers.merge_departure(stated) {
-            tracing::warn!(%error, "the list of removed members cannot be written: check the disk");
-        }
-    }
-
-    /// Ends the marks of a removed member. If its last batches `may_be_missing`, its heir first begins
-    /// to count their events from the journal. Blocking.
-    pub(crate) fn settle(
-        &self,
-        mut gone: Departure,
-        may_be_missing: bool,
-    ) -> Result<(), JournalError> {
-        if may_be_missing {
-            self.journal.checkpoint_windows()?;
-        }
-
-        let Some(book) = &mut self.known.lock().book else { return Ok(()) };
-        if let Some(journal) = self.inherited_from(book, gone.node_id).filter(|_| may_be_missing) {
-            if self.journal.windows().origins().contains(&gone.node_id) {
-                book.ledger.unsent.insert(journal.id().0);
-            } else {
-                book.ledger.abandoned.insert(journal.id().0, clock::now().0);
-            }
-            book.try_store(&self.journal)?;
-        }
-
-        self.peers.settle(gone.node_id)?;
-        self.announce(book);
-
-        for holding in gone.flows.values_mut().filter(|holding| **holding == Holding::Partial) {
-            *holding = Holding::Complete;
-        }
-        self.peers.merge_departure(gone)
+        let covers_gap = |entry: &Entry| {
+            let statement = entry.statement.filter(|_| entry.flow.as_deref() == Some(flow));
+            statement.is_some_and(|statement| {
+                statement.from_ms <= gap_start.0 && gone.removed_at.0 <= statement.at_ms
+            })
+        };
+        book.ledger.windows.values().any(covers_gap)
     }
 }

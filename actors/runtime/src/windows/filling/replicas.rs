@@ -14,8 +14,9 @@ use verdict_supervision::clock;
 use verdict_windows::{Event, EventValue, ReplicaScan, Scope};
 
 use super::Filling;
-use super::coverage::{Note, coverage_of};
-use super::inherited::{Announced, Pass, Selection, WHOLE};
+use super::coverage::{Note, coverage_of, inventory_of};
+use super::inherited::{JournalEnd, Pass};
+use super::inventory::{Share, Skipped, WHOLE};
 use super::ledger::WindowId;
 use super::plan::Counter;
 use super::scan::{Job, Scan, Sources};
@@ -90,7 +91,7 @@ impl Filling {
         let kept =
             plan.counters.values().filter(|counter| is_kept_in(state, counter, &peer.region));
 
-        // A backfill of an earlier release has left no claim in Valkey, so only a coverage excludes one.
+        // Only a coverage shows that the member has sent no backfill to Valkey.
         let kept = kept.filter(|counter| !counter.read.storage.in_valkey || !coverage.is_empty());
         kept.map(|counter| counter.id).filter(|id| !coverage.contains_key(id)).collect()
     }
@@ -103,13 +104,14 @@ impl Filling {
         journal: JournalId,
     ) -> Vec<ReplicaGap> {
         let member = owner.node_id;
-        let announced = Announced::read(&self.journal);
+        let inventory = inventory_of(&self.journal, Some(member)).unwrap_or_default();
 
         let mut gaps = Vec::new();
         for window in self.windows_new_to(state, owner) {
             let scan =
                 self.journal.windows().replica_scan(member, Note::Offset.id(journal.0, window));
-            let from = scan.offset.map(Place).max(announced.offset(journal.0, window));
+            let counted = inventory.journals.get(&journal.0).map(|shares| shares.of(window).offset);
+            let from = scan.offset.map(Place).max(counted);
             if from != Some(WHOLE) {
                 let query = ReplicaQuery { journal, window, from: from.unwrap_or_default() };
                 gaps.push(ReplicaGap { query, member, scan });
@@ -145,13 +147,14 @@ impl Filling {
             window_ms: counter.read.window_ms,
             counts_labels: counter.read.counts_labels(),
             counters: vec![counter],
+            shares: vec![Share { skipped: Skipped::Counted, ..Share::default() }],
             range: query.from.min(end)..end,
             flow_start: None,
             corrupted: Vec::new(),
             carries: false,
-            pass: Some(Pass { journal, selection: Selection::Uncounted, closed_ms: i64::MAX }),
+            pass: Some(Pass { journal, end: JournalEnd { place: end, at_ms: None } }),
             first_event_ms: None,
-            departures: self.peers.departures(),
+            inherited: Vec::new(),
         };
         let mut scanned = Scan::new(sources, &job).run()?;
 

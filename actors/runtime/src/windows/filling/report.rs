@@ -20,16 +20,8 @@ fn describe_cause(cause: &Cause) -> String {
         Cause::Age => "they were older than the window when it was filled".to_owned(),
         Cause::Retention => "the journal does not reach back so far".to_owned(),
         Cause::Valkey => "Valkey has lost them, and the journal cannot send them again".to_owned(),
-        Cause::Inherited => "it has only a part of the records from before a restore or a \
-            removal, or has some twice"
-            .to_owned(),
-        Cause::Doubled => "Valkey has the counts of lost records, and may have got the same events \
-            again. To count them anew, empty Valkey and import them"
-            .to_owned(),
-        Cause::Replayed => "Valkey may have the counts of lost records, and requests, labels or a \
-            backfill may repeat them, or the counts had a mark before a restore. `verdict admin \
-            losses` lists the remedies"
-            .to_owned(),
+        Cause::Inherited => "the counts from before a restore or a removal lacked them".to_owned(),
+        Cause::Stale => "Valkey has counts of lost records".to_owned(),
         Cause::Unreadable => "records cannot be read".to_owned(),
         Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
         Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
@@ -60,9 +52,9 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
                 describe_cause(&loss.cause)
             );
         }
-        if !loss.cause.ends_by_import() {
+        if loss.cause == Cause::Stale {
             let cause = describe_cause(&loss.cause);
-            return format!("is in doubt, because {cause}. Responses say windows_partial until {until}");
+            return format!("waits for a refill, because {cause}. Responses say windows_partial until that ends");
         }
         let accept = if loss.cause == Cause::Restored {
             "accept the loss if `verdict admin losses` lists it, "

@@ -1,7 +1,5 @@
 //! One step of a fill: the events that a part of the journal adds to some windows.
 
-mod resends;
-
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,19 +15,15 @@ use verdict_journal::{Counted, DecisionId, Journal, LabelTarget, PastEvents, Pla
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
-use verdict_windows::lag::Departure;
 
-use super::Filling;
-use super::coverage::{Note, coverage_of};
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
-use super::inherited::{Pass, Selection, Sent, WHOLE};
+use super::inherited::Pass;
+use super::inventory::{Share, Skipped, WHOLE};
 use super::ledger::{Cause, Loss, WindowId, oldest_needed_ms};
 use super::plan::Counter;
-use super::published::BackfillClaims;
-use super::removals::Removals;
 use crate::error::RuntimeError;
 use crate::recording::{Recording, record_error};
-use crate::windows::labels::{LabelEvents, label_events};
+use crate::windows::labels::{LabelEvents, TimedOutcome, label_events, label_ids};
 
 /// Maximum records of a step. Decisions wait while their events are added.
 const STEP_RECORDS_MAX: u64 = 256;
@@ -42,12 +36,9 @@ type FlowOf<'a> = &'a dyn Fn(&Journal, &OpenRecord, Option<[u8; 32]>) -> Option<
 /// The parts of the node that a scan reads.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
-    pub filling: &'a Filling,
     pub recording: &'a Recording,
     pub state: &'a ServingState,
     pub flow_of: FlowOf<'a>,
-    /// `None` without Valkey.
-    pub claims: Option<&'a dyn BackfillClaims>,
 }
 
 /// A gap that some windows of one length and one flow share.
@@ -55,6 +46,8 @@ pub(super) struct Job {
     /// The counted flow.
     pub flow: String,
     pub counters: Vec<Counter>,
+    /// For each window, what it had of the journal before its first step.
+    pub shares: Vec<Share>,
     /// All flows that count it.
     pub readers: Vec<Arc<CompiledFlow>>,
     pub window_ms: u64,
@@ -70,16 +63,13 @@ pub(super) struct Job {
     pub pass: Option<Pass>,
     /// The time before which an inherited journal has no record of the flow.
     pub first_event_ms: Option<i64>,
-    pub departures: Arc<Vec<Departure>>,
+    /// All inherited journals. One may have frames about the records of another.
+    pub inherited: Vec<Journal>,
 }
 
 impl Job {
     pub fn cursor_id(&self, counter: &Counter) -> WindowId {
         self.pass.as_ref().map_or(counter.id, |pass| pass.cursor_id(counter.id))
-    }
-
-    fn selection(&self) -> Selection {
-        self.pass.as_ref().map_or(Selection::Uncounted, |pass| pass.selection)
     }
 }
 
@@ -102,8 +92,6 @@ pub(super) struct Scan<'a> {
     journal: &'a Journal,
     /// The journal that has the windows.
     own: &'a Journal,
-    /// What the journal's writer has sent, if the scan looks for the other events.
-    sent: Option<Sent>,
     job: &'a Job,
     /// Records that were received before this time have no event in the windows.
     oldest_ms: i64,
@@ -122,7 +110,6 @@ impl<'a> Scan<'a> {
             sources,
             journal: job.pass.as_ref().map_or(own, |pass| &pass.journal),
             own,
-            sent: job.pass.as_ref().and_then(|pass| pass.sent(own, &job.flow)),
             job,
             oldest_ms: oldest_needed_ms(job.window_ms, clock::now().0),
             deadline: Instant::now() + STEP_TIME,
@@ -141,9 +128,7 @@ impl<'a> Scan<'a> {
     /// Reads at most one page of the index. Blocking.
     pub fn run(mut self) -> Result<Scanned, RuntimeError> {
         let (journal, job) = (self.journal, self.job);
-        let first_unsent = self.sent.map(|sent| sent.scan_start(job.counts_labels));
-        let first_needed =
-            journal.place_before(self.oldest_ms).max(first_unsent.unwrap_or_default());
+        let first_needed = journal.place_before(self.oldest_ms);
         let start = first_needed.max(job.range.start).min(job.range.end);
         let first_of_flow = job.range.start.max(job.flow_start.unwrap_or_default());
         if start > first_of_flow.max(journal.places().start) {
@@ -162,59 +147,28 @@ impl<'a> Scan<'a> {
         }
         // Retention may have overtaken the scan.
         if let Some(since) = journal.dropped_after(&job.flow, first_of_flow) {
-            let until_ms = job.pass.as_ref().map_or(since.0, |pass| pass.closed_ms.min(since.0));
+            let until_ms = job
+                .pass
+                .as_ref()
+                .and_then(|pass| pass.end.at_ms)
+                .map_or(since.0, |at_ms| at_ms.min(since.0));
             if Some(until_ms) >= job.first_event_ms {
                 self.lose_all(until_ms, &Cause::Retention);
             }
         }
 
         if job.pass.is_some() && self.found.next >= job.range.end {
-            self.doubt_removals()?;
             self.found.next = WHOLE;
         }
 
-        for loss in self.found.losses.iter_mut().flatten() {
-            loss.date(job.window_ms, clock::now().0);
+        for (loss, share) in self.found.losses.iter_mut().zip(&job.shares) {
+            loss.take_if(|loss| share.skipped.has_until(loss.until_ms, journal.places().start));
+            loss.iter_mut().for_each(|loss| loss.date(job.window_ms, clock::now().0));
         }
         Ok(self.found)
     }
 
-    /// Marks the windows that may still have an event which the journal's writer took out.
-    fn doubt_removals(&mut self) -> Result<(), RuntimeError> {
-        let job = self.job;
-        let Some((sent, pass)) = self.sent.zip(job.pass.as_ref()) else { return Ok(()) };
-        let removals = Removals {
-            journal: self.journal,
-            sent: sent.offsets,
-            flow: &job.flow,
-            counts_labels: job.counts_labels,
-            oldest_ms: self.oldest_ms,
-        };
-        let is_in_doubt = match removals.has_unsent() {
-            Err(error) if matches!(error.code(), Code::StateDamaged | Code::StateVersion) => true,
-            other => other?,
-        };
-        if !is_in_doubt {
-            return Ok(());
-        }
-
-        // A window that the writer never had lacks the event. An unfinished transfer lists no window.
-        let id = self.journal.id();
-        let writer = coverage_of(self.own, Some(id.node().into()));
-        for (counter, known) in job.counters.iter().zip(&mut self.found.losses) {
-            let entries = [counter.id, Note::Offset.id(id.0, counter.id)];
-            if writer.is_empty() || entries.iter().any(|entry| writer.contains_key(entry)) {
-                Loss { until_ms: pass.closed_ms, cause: Cause::Inherited }.raise(known);
-            }
-        }
-        Ok(())
-    }
-
     fn lose_all(&mut self, until_ms: i64, cause: &Cause) {
-        if self.sent.is_some() {
-            // Batches have brought the older events, or the other pass reports them.
-            return;
-        }
         for known in &mut self.found.losses {
             Loss { until_ms, cause: cause.clone() }.raise(known);
         }
@@ -304,13 +258,9 @@ impl<'a> Scan<'a> {
         if stored.flow != self.job.flow {
             return self.add_import(place, &stored, &counted);
         }
-        let Some((record, is_repeat)) = self.counted_record(&stored)? else { return Ok(()) };
+        let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.counted_at(), stored.at) {
             self.check_fields(&stored, &record, record.open.counted_at())?;
-
-            if is_repeat && let Some(lost) = self.stands_in_for(id)? {
-                return self.add_stand_in(place, &stored, &record, lost);
-            }
             self.add_events(place, stored.written_at(), &counted, |reader| {
                 reader.window_events(&record)
             });
@@ -318,23 +268,14 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Decodes a record, and says whether it is a stand-in; `None` for any other double.
+    /// Decodes a record; `None` for a double.
     fn counted_record(
         &self,
         stored: &StoredRecord,
-    ) -> Result<Option<(DecisionRecord, bool)>, RuntimeError> {
+    ) -> Result<Option<DecisionRecord>, RuntimeError> {
         let record = Recording { journal: self.journal.clone() }.decode(stored)?;
-        let is_repeat = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
-        let counts = !is_repeat || self.stands_in_for(stored.id)?.is_some();
-        Ok(counts.then_some((record, is_repeat)))
-    }
-
-    /// Returns the lost decision in whose place a double counts. Batches have brought its event.
-    fn stands_in_for(&self, id: DecisionId) -> Result<Option<DecisionId>, RuntimeError> {
-        if self.sent.is_some() {
-            return Ok(None);
-        }
-        Ok(self.journal.stands_in_for(id)?)
+        let is_double = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
+        Ok((!is_double).then_some(record))
     }
 
     fn add_import(
@@ -374,26 +315,15 @@ impl<'a> Scan<'a> {
         }
         let mut add = || {
             let Some(stored) = self.journal.get(id)? else {
-                if self
-                    .journal
-                    .dropped_after(&self.job.flow, self.job.flow_start.unwrap_or_default())
-                    .is_some()
-                {
-                    self.lose_all(received_ms, &Cause::Retention);
-                }
-                return Ok(());
+                return self.add_without_record(id, &timed, position);
             };
-            if counted_flow(&stored) != self.job.flow || stored.test {
+            if counted_flow(&stored) != self.job.flow
+                || stored.test
+                || self.journal.is_taken_out(id)?
+            {
                 return Ok(());
             }
 
-            // A retry that added no event can become a stand-in before it is taken out.
-            let lost = self.stands_in_for(id)?;
-            if lost.is_none() && self.journal.is_taken_out(id)? {
-                return Ok(());
-            }
-
-            let id = lost.unwrap_or(id);
             let labels = if stored.is_import() {
                 let Some(row) = ImportedRow::read(&stored, self.journal, self.sources.state) else {
                     self.lose_all(received_ms, &Cause::Unreadable);
@@ -401,41 +331,92 @@ impl<'a> Scan<'a> {
                 };
                 imported_label_events(&self.job.readers, id, &self.job.flow, &row, &timed)
             } else {
-                let Some((record, _)) = self.counted_record(&stored)? else { return Ok(()) };
+                let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
                 self.check_fields(&stored, &record, TimestampMs(received_ms))?;
                 label_events(&self.job.readers, id, &record, &timed)
             };
             let standing = labels.iter().filter(|label| label.withdrawn_by.is_none());
             let mut of_outcome = standing.filter(|label| label.outcome == position);
-            of_outcome.try_for_each(|label| self.add_label(label, stored.written_at()))
+            of_outcome.try_for_each(|label| self.add_label(place, label, stored.written_at()))
         };
         let read = add();
         self.accept(read, received_ms)
+    }
+
+    /// Handles an outcome whose decision has expired. A rebuild takes the label from its frame, at the
+    /// decision's last outcome. Any other window lacks it.
+    fn add_without_record(
+        &mut self,
+        id: DecisionId,
+        outcomes: &[TimedOutcome],
+        position: usize,
+    ) -> Result<(), RuntimeError> {
+        let job = self.job;
+        let is_rebuilt = |share: &Share| matches!(share.skipped, Skipped::Frozen { .. });
+
+        if self.journal.dropped_after(&job.flow, job.flow_start.unwrap_or_default()).is_some() {
+            let losses = self.found.losses.iter_mut().zip(&job.shares);
+            for (known, _) in losses.filter(|(_, share)| !is_rebuilt(share)) {
+                Loss { until_ms: outcomes[position].1.received_ms, cause: Cause::Retention }
+                    .raise(known);
+            }
+        }
+
+        if position + 1 == outcomes.len() && job.shares.iter().any(is_rebuilt) {
+            for once in label_ids(id, outcomes) {
+                job.inherited.iter().try_for_each(|journal| self.add_label_frame(journal, once))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_label_frame(&mut self, journal: &Journal, once: u128) -> Result<(), RuntimeError> {
+        let job = self.job;
+        let Some((place, events)) = self.own.inherited_label(journal, once, &job.flow)? else {
+            return Ok(());
+        };
+        let place = if journal.id() == self.journal.id() { place } else { Place::default() };
+
+        for event in events.into_iter().filter(|event| !event.in_valkey) {
+            let is_wanted = |(counter, share): (&Counter, &Share)| {
+                matches!(share.skipped, Skipped::Frozen { .. })
+                    && counter.read.span() == Some(event.span)
+                    && WindowMeasure::of(counter.read.function) == event.measure
+                    && !share.skipped.has_frozen(place, event.span, event.at)
+            };
+            if job.counters.iter().zip(&job.shares).any(is_wanted) {
+                self.found.past.add_named(event);
+            }
+        }
+        Ok(())
     }
 
     /// Writes the frame of a label if it has none, as the arrival of an outcome does. Otherwise a
     /// later outcome of the decision would count the label again.
     fn add_label(
         &mut self,
+        outcome: Place,
         label: &LabelEvents,
         recorded: TimestampMs,
     ) -> Result<(), RuntimeError> {
+        let mut events = label.events.clone();
+        let mut place = outcome;
         if self.job.pass.is_none() {
-            label.append(self.own, &self.job.flow, recorded, &[])?;
-        }
-
-        let mut events = self.label_without_lost(label, recorded)?;
-        if self.job.pass.is_some() {
+            label.append(self.own, &self.job.flow, recorded)?;
+        } else {
             // The frames of labels that arrived after the inheritance are in this node's journal.
             let counted_here = self.own.window_events_once(label.once)?.unwrap_or_default();
             events.retain(|event| {
                 !counted_here.contains(&self.own.series(&self.job.flow, &event.read, &event.key))
             });
+            place = self.journal.place_of_window_events(label.once)?.unwrap_or(outcome);
         }
 
-        let counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
-        let frame = self.sent.map(|_| self.journal.place_of_window_events(label.once));
-        let place = frame.transpose()?.flatten().unwrap_or_default();
+        let mut counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
+        for journal in self.job.inherited.iter().filter(|_| self.job.pass.is_some()) {
+            // An earlier heir has such frames too.
+            counted.extend(journal.window_events_once(label.once)?.unwrap_or_default());
+        }
         self.add_events(place, recorded, &counted.into(), |_| events.clone());
         Ok(())
     }
@@ -450,7 +431,8 @@ impl<'a> Scan<'a> {
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
         let (journal, mut last) = (self.own, None::<(&Arc<CompiledFlow>, Vec<WindowEvent>)>);
-        for (index, Counter { id, reader, read }) in self.job.counters.iter().enumerate() {
+        for (Counter { id, reader, read }, share) in self.job.counters.iter().zip(&self.job.shares)
+        {
             last.take_if(|(known, _)| !Arc::ptr_eq(known, reader));
             let (_, events) = last.get_or_insert_with(|| (reader, events_of(reader)));
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
@@ -459,26 +441,14 @@ impl<'a> Scan<'a> {
             }
 
             let series = journal.series(reader.name(), read, &event.key);
-            let is_counted = counted.contains(reader.name(), read, series);
-
-            let is_wanted = match self.job.selection() {
-                // The writer had this window, so its backfill may have counted the earlier records.
-                Selection::Unannounced if is_counted => None,
-                Selection::Uncounted | Selection::Unannounced => Some(!is_counted),
-                Selection::All => Some(true),
-                Selection::Unsent if is_counted => {
-                    self.sent.and_then(|sent| sent.lacks(place, event.at))
-                }
-                Selection::Unsent => Some(false),
+            let is_skipped = match share.skipped {
+                Skipped::Counted => counted.contains(reader.name(), read, series),
+                other => read.span().is_some_and(|span| other.has_frozen(place, span, event.at)),
             };
-            let Some(is_wanted) = is_wanted else {
-                let doubt = Loss { until_ms: event.at.0, cause: Cause::Inherited };
-                doubt.raise(&mut self.found.losses[index]);
-                continue;
-            };
-            if !is_wanted {
+            if is_skipped {
                 continue;
             }
+
             let has_old_names = self.job.carries && !counted.series.is_empty();
             let old = has_old_names.then(|| journal.legacy_series(reader.name(), read, &event.key));
             match old.filter(|old| counted.series.contains(old)) {
@@ -516,10 +486,6 @@ impl<'a> Scan<'a> {
         record: &DecisionRecord,
         at: TimestampMs,
     ) -> Result<(), RuntimeError> {
-        if self.sent.is_some() {
-            return Ok(());
-        }
-
         let (Sources { state, flow_of, .. }, input) =
             (self.sources, record.input().map_err(record_error)?);
         let compile = || flow_of(self.journal, &record.open, OpenRecord::stored_flow(&stored.open));

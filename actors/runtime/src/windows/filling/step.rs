@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::book::Book;
-use super::coverage::{self, coverage_of};
+use super::coverage::coverage_of;
 use super::plan::Counter;
 use super::scan::{Job, Scan, Scanned, Sources};
 use super::{Filling, report};
@@ -74,7 +74,7 @@ impl Filling {
             *book.records.entry(counter.id).or_default() += records;
         }
         let has_added = !past.is_empty();
-        self.journal.add_past(&job.flow, past, Some(coverage::encode(&book.progress)));
+        self.journal.add_past(&job.flow, past, Some(book.encode_note()));
         if next >= job.range.end {
             self.find_old_names(book);
             self.announce(book);
@@ -107,9 +107,13 @@ impl Filling {
                     && book.next_unread(other.id).is_some_and(|next| next.key() == unread.key())
             };
             let is_own = unread.pass.is_none();
+            let counters: Vec<Counter> = plan.counters.values().filter(is_alike).cloned().collect();
+            let share_of =
+                |counter: &Counter| book.first_share(&self.journal, unread.pass, counter.id);
             Some(Job {
                 flow: first.flow().to_owned(),
-                counters: plan.counters.values().filter(is_alike).cloned().collect(),
+                shares: counters.iter().map(share_of).collect(),
+                counters,
                 readers: plan.readers_of(first.flow()),
                 window_ms: first.read.window_ms,
                 counts_labels: first.read.counts_labels(),
@@ -128,7 +132,7 @@ impl Filling {
                 corrupted: if is_own { book.ledger.corrupted.clone() } else { Vec::new() },
                 carries: is_own && book.ledger.carries,
                 pass: unread.pass.cloned(),
-                departures: self.peers.departures(),
+                inherited: book.passes.iter().map(|pass| pass.journal.clone()).collect(),
                 range: unread.range.clone(),
             })
         });

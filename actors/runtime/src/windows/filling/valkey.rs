@@ -7,14 +7,19 @@ use std::time::Duration;
 
 use verdict_config::TimestampMs;
 use verdict_decisions::CompiledFlow;
-use verdict_journal::{PastEvents, Place};
+use verdict_journal::{Journal, JournalError, PastEvents, Place};
+use verdict_rules::window::WindowSpan;
+use verdict_supervision::clock;
+use verdict_windows::Frozen;
 
-use super::ledger::{Cursor, WindowId, date_loss};
+use super::book::Book;
+use super::coverage::partial_until_ms;
+use super::ledger::{Cursor, Entry, WindowId, date_loss};
 use super::scan::{Job, Scan, Sources};
 use super::{Filling, coverage, report};
 use crate::error::RuntimeError;
 
-/// The pause of a fill whose last frame has not reached Valkey, or whose range lacks a witness or a claim.
+/// The pause of a fill whose last frame has not reached Valkey.
 const SENDING_PAUSE: Duration = Duration::from_millis(10);
 
 /// The lengths of the windows in Valkey.
@@ -23,6 +28,19 @@ pub(crate) struct ValkeyWindows {
     pub counting_ms: Vec<u64>,
     /// The longest, also of those that have stopped: a rollback expects their events.
     pub longest_ms: Option<u64>,
+}
+
+/// Returns the cursor after the last step that a journal has of a backfill from an offset. Blocking.
+fn last_step(journal: &Journal, cursor_id: WindowId, from: Place) -> Result<Cursor, JournalError> {
+    let mut last = Cursor { filled: from, loss: None };
+    while let Some((_, bytes)) = journal.find_fill(cursor_id, last.filled)? {
+        let next: Cursor = coverage::decode(&bytes);
+        if next.filled <= last.filled {
+            break;
+        }
+        last = next;
+    }
+    Ok(last)
 }
 
 impl Filling {
@@ -41,7 +59,7 @@ impl Filling {
         windows
     }
 
-    pub(super) fn cursor_of(&self, window: WindowId) -> Cursor {
+    fn cursor_of(&self, window: WindowId) -> Cursor {
         let known = self.known.lock();
         known.book.as_ref().and_then(|book| book.progress.get(&window).cloned()).unwrap_or_default()
     }
@@ -56,31 +74,12 @@ impl Filling {
             return Ok(true);
         }
 
-        let is_down = sources.claims.is_some_and(|claims| !claims.is_up());
-        let waits_for_claim = is_down && !self.announced_windows(job).is_empty();
-        if waits_for_claim || self.waits_for_witnesses(job) {
-            std::thread::sleep(SENDING_PAUSE);
-            return Ok(false);
+        if self.skip_inherited_steps(job)? {
+            return self.follow_frames(job);
         }
 
         let _erasures = self.journal.delay_erasures();
         let mut scanned = Scan::new(sources, job).run()?;
-        if !scanned.for_valkey.is_empty() {
-            if self.skip_inherited_steps(job)? {
-                return self.follow_frames(job);
-            }
-            if self.announce_range(job) && self.waits_for_witnesses(job) {
-                return Ok(false);
-            }
-            if let Some(claims) = sources.claims
-                && !self.claim_range(claims, job)?
-            {
-                std::thread::sleep(SENDING_PAUSE);
-                return Ok(false);
-            }
-
-            self.note_backfill(&job.flow);
-        }
         for (counter, loss) in job.counters.iter().zip(scanned.losses) {
             let cursor_id = job.cursor_id(counter);
             let mut cursor = self.cursor_of(cursor_id);
@@ -100,6 +99,45 @@ impl Filling {
         }
         self.journal.add_past(&job.flow, scanned.past, None);
         self.follow_frames(job)
+    }
+
+    /// Skips the steps that earlier owners of a journal have written, because the heir sends those frames.
+    /// Returns whether there were any. Blocking.
+    fn skip_inherited_steps(&self, job: &Job) -> Result<bool, JournalError> {
+        let Some(pass) = &job.pass else { return Ok(false) };
+        let has_key = |journal: &&Journal| journal.window_key() == self.journal.window_key();
+
+        let mut has_skipped = false;
+        for (counter, share) in job.counters.iter().zip(&job.shares) {
+            let cursor_id = job.cursor_id(counter);
+            let known = self.cursor_of(cursor_id);
+            if known.filled != share.offset {
+                continue;
+            }
+
+            let mut next = known.clone();
+            for journal in job.inherited.iter().filter(has_key) {
+                let id = if journal.id() == pass.journal.id() { counter.id } else { cursor_id };
+                for from in [Place::default(), next.filled] {
+                    let last = last_step(journal, id, from)?;
+                    next.filled = next.filled.max(last.filled);
+                    last.loss.into_iter().for_each(|loss| loss.raise(&mut next.loss));
+                }
+            }
+
+            if next.filled > known.filled {
+                let cursor = coverage::encode(&next);
+                self.journal.append_fill(
+                    &job.flow,
+                    cursor_id,
+                    known.filled,
+                    &PastEvents::default(),
+                    &cursor,
+                )?;
+                has_skipped = true;
+            }
+        }
+        Ok(has_skipped)
     }
 
     /// Moves the cursors over their next frames. Returns whether any window had one.
@@ -122,12 +160,11 @@ impl Filling {
             }
             let Some(book) = &mut self.known.lock().book else { break };
             book.progress.insert(cursor_id, cursor);
-            self.journal.add_past(
-                &job.flow,
-                PastEvents::default(),
-                Some(coverage::encode(&book.progress)),
-            );
+            self.journal.add_past(&job.flow, PastEvents::default(), Some(book.encode_note()));
             if is_last {
+                if let Some(entry) = book.ledger.windows.get_mut(&counter.id) {
+                    entry.last_step = Some(place);
+                }
                 self.announce(book);
                 report::log_end(book, counter);
             }
@@ -145,62 +182,49 @@ impl Filling {
         left.any(|name| flow.counted_flows().iter().any(|counted| **counted == *name))
     }
 
-    /// Returns whether a Valkey that began at `born_ms` may have an event whose record is lost.
-    pub(crate) fn may_be_only_in_valkey(&self, flow: &str, at_ms: i64, born_ms: i64) -> bool {
-        let of_any_node_ms = self.doubts.read().newest_loss_ms();
-        let known = self.known.lock();
-        let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
-        let mut counting = entries
-            .filter(|it| it.in_valkey && it.stopped.is_none() && it.flow.as_deref() == Some(flow));
-        counting.any(|entry| {
-            let Some(lost_ms) =
-                entry.lost_ms.max(of_any_node_ms).filter(|lost_ms| born_ms < *lost_ms)
-            else {
-                return false;
-            };
-            // Lost imports have any time. After the statement, an older event is new history.
-            let is_stated = entry.statement.is_some_and(|it| it.at_ms >= lost_ms);
-            at_ms <= lost_ms && (at_ms >= born_ms || !is_stated)
-        })
-    }
-
     /// Returns the time until which this node has lost records.
     pub(crate) fn lost_until_ms(&self) -> Option<i64> {
         Some(self.lost_ms.load(Ordering::SeqCst)).filter(|at| *at != coverage::COMPLETE)
     }
 
-    /// Records that a flow gets an event which a lost record may have had. Blocking.
-    pub(crate) fn note_refill(&self, flow: &str, at_ms: i64) {
-        if Some(at_ms) <= self.lost_until_ms()
-            && let Some(book) = &mut self.known.lock().book
-            && book.ledger.refilled.insert(flow.to_owned())
-        {
+    /// Records that a generation in Valkey has counts of lost records. Blocking.
+    pub(crate) fn mark_stale(&self, generation: i64) -> Result<(), JournalError> {
+        let Some(book) = &mut self.known.lock().book else { return Ok(()) };
+        if book.ledger.generation.id == generation && book.ledger.stale_ms.is_none() {
+            book.ledger.mark_stale(clock::now().0);
             self.announce(book);
         }
+        book.try_store(&self.journal)
     }
 
-    /// Records whether Valkey has counts of lost records. A statement or an acceptance that rests on those
-    /// ends if a lane `is_set_back` to a time before the loss. Blocking.
-    pub(crate) fn observe_valkey(&self, knows_more: bool, is_set_back: bool) {
+    /// Begins the next generation in Valkey, unless the present one is younger than the loss, or the loss
+    /// has left all windows. Without room for the refill, it only ends a mark that needs none. Blocking.
+    pub(crate) fn end_stale(&self, born_ms: i64, has_room: bool) {
         let Some(book) = &mut self.known.lock().book else { return };
-        let knew_more = std::mem::replace(&mut book.ledger.valkey_knows_more, knows_more);
-        let now_ms = verdict_supervision::clock::now().0;
-        for entry in
-            book.ledger.windows.values_mut().filter(|it| it.in_valkey && knew_more && is_set_back)
-        {
-            if entry.lost_ms <= book.ledger.accepted_ms {
-                entry.valkey_lost_ms = entry.valkey_lost_ms.max(entry.lost_ms);
+        let Some(stale_ms) = book.ledger.stale_ms else { return };
+
+        let now = clock::now();
+        let includes_loss = |entry: &Entry| {
+            entry.in_valkey && now.0 < partial_until_ms(WindowSpan::new(entry.window_ms), stale_ms)
+        };
+        if born_ms <= stale_ms && book.ledger.windows.values().any(includes_loss) {
+            if !has_room {
+                return;
             }
-            if entry
-                .statement
-                .is_some_and(|it| (Some(it.from_ms)..=Some(it.at_ms)).contains(&entry.lost_ms))
-            {
-                entry.statement = Some(super::Statement { at_ms: now_ms, from_ms: now_ms });
+
+            let (next, dropped) = book.ledger.generation.next(book.ledger.frozen(), now);
+            if let Frozen::Until(until_ms) = dropped {
+                self.lose_in_valkey(book, |_| Some(TimestampMs(until_ms)));
             }
+            tracing::warn!(
+                generation = next.id,
+                "Valkey has counts of lost records, and is refilled under a new prefix"
+            );
+            book.ledger.generation = next;
         }
-        if !book.is_stored() {
-            self.announce(book);
-        }
+
+        book.ledger.stale_ms = None;
+        self.announce(book);
     }
 
     /// Returns whether a start has skipped records in a range.
@@ -216,7 +240,14 @@ impl Filling {
     /// Records the time until which Valkey has lost the events of each flow for good. Blocking.
     pub(crate) fn record_valkey_loss(&self, until: impl Fn(&str) -> Option<TimestampMs>) {
         let Some(book) = &mut self.known.lock().book else { return };
-        let now_ms = verdict_supervision::clock::now().0;
+        self.lose_in_valkey(book, until);
+        if !book.is_stored() {
+            self.announce(book);
+        }
+    }
+
+    fn lose_in_valkey(&self, book: &mut Book, until: impl Fn(&str) -> Option<TimestampMs>) {
+        let now_ms = clock::now().0;
         for entry in book.ledger.windows.values_mut().filter(|entry| entry.in_valkey) {
             let Some(flow) = entry.flow.as_deref() else { continue };
             let Some(TimestampMs(mut until_ms)) = until(flow) else { continue };
@@ -232,9 +263,6 @@ impl Filling {
                     .iter_mut()
                     .for_each(|it| *it = super::Statement { at_ms: now_ms, from_ms: now_ms });
             }
-        }
-        if !book.is_stored() {
-            self.announce(book);
         }
     }
 }

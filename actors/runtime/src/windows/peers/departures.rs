@@ -51,6 +51,7 @@ impl DepartureFile {
             Some(known) => known.merge(departure),
             None => departures.push(departure),
         }
+        self.complete_settled(&mut departures);
         if departures == **self.list.load() {
             return Ok(());
         }
@@ -65,6 +66,7 @@ impl DepartureFile {
         for gone in departures.iter_mut().filter(|gone| !origins.contains(&gone.node_id)) {
             gone.flows.values_mut().for_each(|holding| *holding = Holding::Absent);
         }
+        self.complete_settled(&mut departures);
         self.list.store(Arc::new(departures));
     }
 
@@ -74,7 +76,19 @@ impl DepartureFile {
         settled.insert(node_id);
 
         self.settled.store(Arc::new(settled));
+
+        let mut departures = Vec::clone(&self.list.load());
+        self.complete_settled(&mut departures);
+        self.list.store(Arc::new(departures));
         self.write()
+    }
+
+    /// The heir's part has the counts of a settled member, so the lag behind the heir covers them.
+    fn complete_settled(&self, departures: &mut [Departure]) {
+        let settled = self.settled.load();
+        for gone in departures.iter_mut().filter(|gone| settled.contains(&gone.node_id)) {
+            gone.flows.values_mut().for_each(|holding| *holding = Holding::Complete);
+        }
     }
 
     fn write(&self) -> Result<(), JournalError> {

@@ -9,14 +9,15 @@ use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use redis::{Cmd, ConnectionInfo, ErrorKind, FromRedisValue, RedisError, RedisResult, Value};
 use verdict_config::settings::WindowsSettings;
-use verdict_windows::valkey::LANES;
+use verdict_windows::valkey::{Generation, LANES};
 
 use super::connecting::{Credentials, Link};
 use super::scripts::KeyNames;
 
 pub(super) struct Client {
-    pub window_key: [u8; 32],
+    pub generation: Arc<Generation>,
     pub names: KeyNames,
+    pub earlier_names: Vec<KeyNames>,
     pub settings: WindowsSettings,
     /// The open connections, one for each address.
     links: Mutex<Vec<Arc<Link>>>,
@@ -24,10 +25,19 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub fn new(settings: WindowsSettings, window_key: [u8; 32]) -> Self {
+    pub fn new(
+        settings: WindowsSettings,
+        window_key: [u8; 32],
+        generation: Arc<Generation>,
+    ) -> Self {
         Self {
-            window_key,
-            names: KeyNames::new(window_key),
+            names: KeyNames::new(window_key, generation.id),
+            earlier_names: generation
+                .earlier
+                .iter()
+                .map(|old| KeyNames::new(window_key, old.id))
+                .collect(),
+            generation,
             settings,
             links: Mutex::default(),
             routes: (0..LANES).map(|_| ArcSwapOption::empty()).collect(),

@@ -23,6 +23,17 @@ pub(super) struct Gap {
     pub stage_place: u64,
 }
 
+impl Gap {
+    /// Returns whether the lane still lacks an entry.
+    pub fn contains(&self, placed: &Placed) -> bool {
+        let received_ms = placed.entry.source.received_ms;
+        let is_sent = received_ms > self.stage_after_ms && placed.place < self.stage_place;
+        (self.start..self.end).contains(&placed.place)
+            && received_ms <= self.received_ms
+            && !is_sent
+    }
+}
+
 /// How much of one journal a lane has. An absent cursor is all zeros.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Cursor {

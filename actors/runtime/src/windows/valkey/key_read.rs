@@ -10,7 +10,7 @@ use verdict_supervision::clock;
 use verdict_windows::valkey::{Content, Encoded, Entry, Folded, Key, Parts, Placed, Source};
 
 use super::client::Client;
-use super::scripts::READ;
+use super::scripts::{LaneKeys, READ};
 use super::writing::Storage;
 
 /// The time for which a reservation counts if its node neither records nor cancels it.
@@ -81,13 +81,17 @@ pub(super) struct StoredKey {
 
 impl Storage {
     /// Reads a key; `None` if that fails.
-    pub async fn read(&self, client: &Client, request: KeyRequest<'_>) -> Option<StoredKey> {
+    pub async fn read(
+        &self,
+        client: &Client,
+        names: LaneKeys<'_>,
+        request: KeyRequest<'_>,
+    ) -> Option<StoredKey> {
         let KeyRequest { key, journal, reader, reserved, waiting } = request;
         if waiting.len() > WAITING_MAX && self.is_full(key.lane()) {
             return None;
         }
 
-        let names = client.lane_keys(key.lane());
         let mut keys = Vec::from(names.content_and_reservations(key));
         let needs_erasure = |Placed { entry, .. }: &Placed| {
             entry.source.takes_out || entry.source.delay_ms != 0 || entry.is_erasure()
@@ -106,7 +110,7 @@ impl Storage {
                 command.arg([table, entry].concat()).arg(RESERVATION_MS);
             }
         };
-        let response: Vec<u8> = client.run(&READ, key.lane(), &keys, add_arguments).await.ok()?;
+        let response: Vec<u8> = client.run(&READ, names, &keys, add_arguments).await.ok()?;
 
         let (erased_ms, rest) = response.split_first_chunk()?;
         let (cursor, rest) = split_part(rest)?;
@@ -139,16 +143,6 @@ fn split_part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 impl StoredKey {
-    /// Returns whether it counts a decision for good, which a reservation does not; `None` if unknown.
-    pub fn has_decision(&self, decision: &Source) -> Option<bool> {
-        self.folded.has_decision(&self.tail, decision)
-    }
-
-    /// Returns the same for a label in a series.
-    pub fn has_label(&self, label: &Source, series: u128) -> Option<bool> {
-        self.folded.has_label(&self.tail, label, series)
-    }
-
     /// Adds the reservations, and the entries of this node that the cursor does not cover.
     pub fn into_content(self, waiting: Vec<Placed>, reader: &Source) -> Content {
         let Self { mut folded, tail: mut entries, mut reservations, mut erased_ms, .. } = self;

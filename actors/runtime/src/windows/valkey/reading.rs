@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use verdict_compiler::ServingState;
 use verdict_config::definition::allows_region;
 use verdict_config::{TimestampMs, Value};
 use verdict_decisions::CompiledFlow;
 use verdict_rules::WindowRead;
-use verdict_rules::window::WindowReading;
+use verdict_rules::window::{WindowReading, WindowSeries};
 use verdict_supervision::clock;
 use verdict_windows::Query;
 use verdict_windows::lag::{self, LAG_UNKNOWN_MS};
@@ -21,7 +21,6 @@ use super::cursor::Cursor;
 use super::feed::next_place;
 use super::key_read::KeyRequest;
 use super::view::View;
-use crate::windows::filling::{UncheckedEvent, UncheckedKind, window_id};
 use crate::windows::peers::{Horizon, WindowPeer};
 use crate::windows::reserved::Reservations;
 
@@ -56,28 +55,6 @@ pub(crate) struct Found {
     pub has_lost: bool,
     /// Whether the embedded store, which stands in for the past, may have evicted a series.
     pub was_evicted: bool,
-    pub trace: RequestTrace,
-}
-
-/// What the keys that count a request have stored about its id.
-#[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct RequestTrace {
-    /// The earliest time at which a key may have got the same request.
-    pub first_ms: Option<i64>,
-    /// How far back one of the keys has the ids of all its requests.
-    pub complete_for_ms: u64,
-}
-
-impl RequestTrace {
-    fn add(&mut self, entry: &Entry, content: &Content) {
-        self.first_ms = self.first_ms.into_iter().chain(content.earlier_attempt_ms()).min();
-
-        let now_ms = entry.source.received_ms;
-        let life_ms = entry.lifetime_ms(TimestampMs(now_ms)).unwrap_or(0).unsigned_abs();
-        let age = |at_ms: i64| u64::try_from(now_ms.saturating_sub(at_ms)).unwrap_or(0);
-        let memory_ms = content.forgotten_requests_ms().map_or(u64::MAX, age);
-        self.complete_for_ms = self.complete_for_ms.max(life_ms.min(memory_ms));
-    }
 }
 
 struct KeyRead {
@@ -130,25 +107,32 @@ impl Valkey {
         }
         let deadline = Instant::now() + Duration::from_millis(self.settings().valkey_timeout_ms);
         let deadline = lookup.deadline.map_or(deadline, |own| own.min(deadline));
-        let reads =
-            tokio::time::timeout_at(deadline.into(), try_join_all(reads)).await.ok()?.ok()?;
+        let frozen = async {
+            if client.earlier_names.is_empty() {
+                return Ok(Vec::new());
+            }
+            Box::pin(self.read_frozen(&client, lookup, &names)).await.ok_or(())
+        };
+        let reading = try_join(try_join_all(reads), frozen);
+        let (reads, mut frozen) =
+            tokio::time::timeout_at(deadline.into(), reading).await.ok()?.ok()?;
         let lag_ms = lookup.horizon.map(|it| self.filling.peers.judge(it).0);
         let known_ms = lag_ms.map(|it| clock::now().0.saturating_sub_unsigned(it));
         let read_of = |key: Key| reads.get(keys.iter().position(|known| *known == key)?);
 
-        let mut found = Found::default();
-        for (key, entry) in &lookup.reserved {
-            found.trace.add(entry, &read_of(*key)?.content);
-        }
+        let mut found = Found { is_partial: !self.is_current(&client), ..Found::default() };
+        found.is_partial |= frozen.iter().any(|part| part.is_marked);
 
-        for ((read, key, series), name) in lookup.windows.iter().zip(names) {
-            let replicas = if in_valkey && lookup.lacks_past {
-                Box::pin(self.unclaimed_parts(&client, window_id(flow, read), name, deadline)).await
-            } else {
-                Vec::new()
-            };
-
+        for (window, ((read, key, series), name)) in lookup.windows.iter().zip(names).enumerate() {
             let of_key = read_of(Key::of(name))?;
+            let mut parts: Vec<_> = frozen
+                .extract_if(.., |part| part.window == window)
+                .map(|part| part.buckets)
+                .collect();
+            if in_valkey && lookup.lacks_past {
+                parts.extend(self.replica_parts(&of_key.view, name));
+            }
+
             let query = Query::of(name, read, as_of)?;
             let embedded = lookup
                 .lacks_past
@@ -157,9 +141,11 @@ impl Valkey {
                 self.journal.windows().may_be_evicted(Query { series, ..query })
             });
             let embedded = embedded.and_then(|name| self.journal.windows().merged(name));
-            let counts = in_valkey || of_key.content.exceeds(query, embedded.as_ref());
+            let counts = in_valkey
+                || parts.iter().any(|part| part.buckets().len() > 0)
+                || of_key.content.exceeds(query, embedded.as_ref());
             let reading = counts.then(|| {
-                of_key.content.read_with(query, &replicas, embedded.as_ref(), lookup.is_present)
+                of_key.content.read_with(query, &parts, embedded.as_ref(), lookup.is_present)
             });
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
             found.is_partial |= counts && read_of(Key::of(name).unit())?.content.marks(query);
@@ -167,16 +153,7 @@ impl Valkey {
             found.readings.push(reading);
             found.has_lost |= of_key.has_lost;
 
-            let counted_flow = read.counted_flow(flow.name());
-            if let Some(received_ms) = of_key.content.unchecked_label_ms()
-                && read.counts_labels()
-            {
-                let kind = UncheckedKind::LabelOfBusyKey { span: query.span };
-                let label = UncheckedEvent { received_ms, kind };
-                found.is_partial |= self.filling.mark_replay(counted_flow, label).await;
-            }
-
-            let regions = lookup.state.regions_of_flow(counted_flow);
+            let regions = lookup.state.regions_of_flow(read.counted_flow(flow.name()));
             self.judge(
                 &of_key.view,
                 query,
@@ -191,6 +168,12 @@ impl Valkey {
         found.has_lost |= is_lagging && keys.iter().any(|key| self.storage.is_full(key.lane()));
         found.is_partial |= found.has_lost || is_lagging;
         Some(found)
+    }
+
+    /// Returns what replicas add to a series. A member that still writes to Valkey sends its own backfill.
+    fn replica_parts(&self, view: &View, series: u128) -> impl Iterator<Item = WindowSeries> {
+        let parts = self.journal.windows().replica_parts(series).into_iter();
+        parts.filter(|(member, _)| self.is_silence(view.age_of(*member))).map(|(_, part)| part)
     }
 
     /// Returns the values over this node's own events, after [`Self::look_up`] has failed.
@@ -285,7 +268,7 @@ impl Valkey {
             reserved: reserved.map(|(_, entry)| entry),
             waiting: &waiting,
         };
-        let stored = self.storage.read(client, request).await?;
+        let stored = self.storage.read(client, client.lane_keys(lane), request).await?;
         for id in &stored.expired {
             self.cancel(key, *id);
         }

@@ -9,6 +9,7 @@ use futures::future::join_all;
 use verdict_config::TimestampMs;
 use verdict_journal::{Journal, JournalError, JournalId, Place, ValkeyErasures, ValkeyPage};
 use verdict_supervision::{clock, spawn};
+use verdict_windows::Frozen;
 use verdict_windows::valkey::{LANES, Placed};
 
 use super::Valkey;
@@ -49,20 +50,17 @@ impl Need {
         let gap = self.cursor.gap.filter(|_| self.cursor.place >= self.floor);
         gap.map_or(self.cursor.place, |gap| gap.stage_place)
     }
-
-    /// Returns whether the lane's counts are from before a time, and so lack what any node sent then.
-    fn is_older_than(&self, journal: &Journal, at: TimestampMs) -> bool {
-        match self.cursor.gap {
-            Some(gap) => Place(gap.start) <= journal.place_before(at.0).max(journal.valkey_from()),
-            None => self.cursor.complete_ms < at.0,
-        }
-    }
 }
 
 struct Page {
     range: Range<u64>,
     entries: Vec<Placed>,
-    stand_ins: Vec<(Place, TimestampMs)>,
+}
+
+/// Returns the time until which a journal has dropped records after an offset, unless frozen buckets
+/// have them all.
+fn expired(journal: &Journal, flow: &str, from: Place, frozen: Frozen) -> Option<TimestampMs> {
+    journal.dropped_after(flow, from).filter(|until| Frozen::Until(until.0) > frozen)
 }
 
 async fn pause_after(error: &str) {
@@ -191,12 +189,15 @@ impl Valkey {
         let end = feed.end();
         feed.journal.sync_all_written().await.ok()?;
 
-        if !self.jump(&client, feed, &refill.plan, &needs).await? {
+        let frozen = self
+            .frozen_in(&client, &feed.journal, needs.iter().map(|need| need.lane).collect())
+            .await?;
+        if !self.jump(&client, feed, &refill.plan, &needs, frozen).await? {
             refill.prefers_newest = !refill.prefers_newest;
             let starts = needs.iter().map(Need::start);
             let from = if refill.prefers_newest { starts.max() } else { starts.min() }?;
 
-            let mut page = self.read_page(feed, Place(from)..end).await?;
+            let mut page = self.read_page(feed, Place(from)..end, frozen).await?;
             refill.erasures = self.read_erasures(feed, &page, refill.erasures).await?;
             page.entries.retain(|placed| !refill.erasures.covers(placed));
 
@@ -214,6 +215,7 @@ impl Valkey {
         feed: &Feed,
         plan: &Plan,
         needs: &[Need],
+        frozen: Frozen,
     ) -> Option<bool> {
         let origin = |cursor: &Cursor| cursor.gap.map_or(cursor.place, |gap| gap.start);
         let mut lanes = Vec::new();
@@ -231,8 +233,9 @@ impl Valkey {
         // Retention may have dropped records that a window still needs.
         let filling = Arc::clone(&self.filling);
         let journal = feed.journal.clone();
-        let record =
-            move || filling.record_valkey_loss(|flow| journal.dropped_after(flow, Place(oldest)));
+        let record = move || {
+            filling.record_valkey_loss(|flow| expired(&journal, flow, Place(oldest), frozen))
+        };
         spawn::blocking("valkey", record).await.ok()?;
 
         let send = |lane: usize| async move {
@@ -248,7 +251,7 @@ impl Valkey {
     }
 
     /// Reads the first entries in a range that have not expired, and records those that are gone.
-    async fn read_page(&self, feed: &Feed, range: Range<Place>) -> Option<Page> {
+    async fn read_page(&self, feed: &Feed, range: Range<Place>, frozen: Frozen) -> Option<Page> {
         let filling = Arc::clone(&self.filling);
         let journal = feed.journal.clone();
         let is_owner = feed.replica_end.is_none();
@@ -264,18 +267,19 @@ impl Valkey {
                 Err(error) => return Err(error.to_string()),
             };
 
-            let ValkeyPage { mut entries, stand_ins, next, has_loss } = page;
+            let ValkeyPage { mut entries, next, has_loss } = page;
             if has_loss && !is_owner {
                 return Err("a replica has a corrupted frame, which waits for its owner".to_owned());
             }
 
             let has_loss = has_loss || (is_owner && filling.has_corrupted(start..next));
             let unreadable = has_loss.then(|| journal.newest_time_at(start));
-            filling.record_valkey_loss(|flow| journal.dropped_after(flow, start).max(unreadable));
+            filling
+                .record_valkey_loss(|flow| expired(&journal, flow, start, frozen).max(unreadable));
 
             let now = clock::now();
             entries.retain(|placed| placed.entry.lifetime_ms(now) != Some(0));
-            Ok(Page { range: start.0..next.0, entries, stand_ins })
+            Ok(Page { range: start.0..next.0, entries })
         };
 
         match spawn::blocking("valkey", read).await.ok()? {
@@ -336,13 +340,6 @@ impl Valkey {
 
         let is_needed = |placed: &&Placed| placed.key.lane() == lane && placed.place >= start;
         let mut entries: Vec<Placed> = page.entries.iter().filter(is_needed).cloned().collect();
-
-        // A lane that has kept a lost decision must not count its stand-in too.
-        for (place, lost_at) in &page.stand_ins {
-            if !need.is_older_than(&feed.journal, *lost_at) {
-                entries.retain(|placed| placed.place != place.0);
-            }
-        }
 
         let mut next = need.cursor;
         if next.place < need.floor {

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use redis::{Cmd, FromRedisValue, RedisResult};
-use verdict_windows::valkey::{Key, LANES};
+use verdict_windows::valkey::{Earlier, Key, LANES};
 
 use super::client::Client;
 
@@ -24,20 +24,21 @@ pub(super) static SEND: LazyLock<Script> = LazyLock::new(|| Script::new(include_
 pub(super) static SEND_TO_FULL: LazyLock<Script> =
     LazyLock::new(|| Script::new(&SEND.text.replacen("#!lua", "#!lua flags=allow-oom", 1)));
 pub(super) static FOLD: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("fold.lua")));
-pub(super) static CLAIM: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("claim.lua")));
-pub(super) static SENDERS: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("senders.lua")));
 
 /// The prefix of each lane, and the key of its cursors.
 pub(super) struct KeyNames(Vec<[String; 2]>);
 
 impl KeyNames {
-    pub fn new(window_key: [u8; 32]) -> Self {
+    pub fn new(window_key: [u8; 32], generation: i64) -> Self {
         let cluster = verdict_journal::content_hash(&[b"valkey", &window_key[..]].concat()) as u64;
-        // Two octal digits spread the lanes evenly over the slots of a cluster.
-        let names =
-            |lane| [format!("vd{{{lane:02o}}}"), format!("vd{{{lane:02o}}}:{cluster:016x}:c")];
+        let generation = if generation == 0 { String::new() } else { format!("g{generation:x}:") };
+
+        let names = |lane| {
+            // Two octal digits spread the lanes evenly over the slots of a cluster.
+            let prefix = format!("vd{{{lane:02o}}}{generation}");
+            let cursors = format!("{prefix}:{cluster:016x}:c");
+            [prefix, cursors]
+        };
         Self((0..LANES).map(names).collect())
     }
 
@@ -48,13 +49,18 @@ impl KeyNames {
     pub fn cursors(&self, lane: usize) -> &str {
         &self.0[lane][1]
     }
+
+    fn of_lane(&self, lane: usize) -> LaneKeys<'_> {
+        LaneKeys { lane, prefix: self.prefix(lane), cursors: self.cursors(lane) }
+    }
 }
 
-/// The names of one lane's keys.
+/// The names of one lane's keys in one generation.
 #[derive(Clone, Copy)]
 pub(super) struct LaneKeys<'a> {
+    pub lane: usize,
     prefix: &'a str,
-    cursors: &'a str,
+    pub cursors: &'a str,
 }
 
 impl LaneKeys<'_> {
@@ -80,23 +86,20 @@ impl LaneKeys<'_> {
     pub fn creation_time(self) -> String {
         [self.cursors, "b"].concat()
     }
-
-    pub fn marks(self) -> String {
-        [self.cursors, "m"].concat()
-    }
-
-    pub fn repeat_risk(self) -> String {
-        [self.cursors, "k"].concat()
-    }
-
-    pub fn claims(self, window: u64) -> String {
-        format!("{}f{window}", self.cursors)
-    }
 }
 
 impl Client {
     pub(super) fn lane_keys(&self, lane: usize) -> LaneKeys<'_> {
-        LaneKeys { prefix: self.names.prefix(lane), cursors: self.names.cursors(lane) }
+        self.names.of_lane(lane)
+    }
+
+    /// Returns the earlier generations, each with its names of a lane.
+    pub(super) fn earlier_keys(
+        &self,
+        lane: usize,
+    ) -> impl Iterator<Item = (Earlier, LaneKeys<'_>)> {
+        let names = self.earlier_names.iter().map(move |names| names.of_lane(lane));
+        self.generation.earlier.iter().copied().zip(names)
     }
 
     /// Runs a script with the lane's prefix and cursors as its first keys. The prefix never exists, so a
@@ -104,11 +107,10 @@ impl Client {
     pub(super) async fn run<T: FromRedisValue>(
         &self,
         script: &Script,
-        lane: usize,
+        LaneKeys { lane, prefix, cursors }: LaneKeys<'_>,
         more_keys: &[String],
         add_arguments: impl Fn(&mut Cmd),
     ) -> RedisResult<T> {
-        let LaneKeys { prefix, cursors } = self.lane_keys(lane);
         let build = |verb: &str, name: &str| {
             let mut command = Cmd::with_capacity(12, 384);
             command.arg(verb).arg(name).arg(2 + more_keys.len());
@@ -124,5 +126,20 @@ impl Client {
             }
             result => result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_generation_has_the_released_names_and_a_later_one_the_same_slots() {
+        let [first, later] = [0, 0xabc].map(|generation| KeyNames::new([7; 32], generation));
+
+        assert_eq!([first.prefix(9), later.prefix(9)], ["vd{11}", "vd{11}gabc:"]);
+        assert!(
+            first.cursors(9).starts_with("vd{11}:") && later.cursors(9).starts_with("vd{11}gabc:")
+        );
     }
 }

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use redis::RedisResult;
 use verdict_journal::{Journal, JournalId};
+use verdict_supervision::clock;
 use verdict_supervision::supervisor::ChildSpec;
-use verdict_supervision::{clock, spawn};
 use verdict_windows::valkey::{LANES, Placed};
 
 use super::Valkey;
@@ -57,8 +58,7 @@ impl Valkey {
                     this.send_new(),
                     this.refill(false),
                     this.refill(true),
-                    this.store_seen(),
-                    this.share_marks()
+                    this.store_seen()
                 );
             }
         })
@@ -149,13 +149,56 @@ impl Valkey {
         self.send(client, lane, Some(Batch { feed, entries, next, complete_at })).await;
     }
 
+    /// Does what must come before the write of a batch. Returns whether that write may follow.
+    async fn prepare(
+        &self,
+        client: &Client,
+        lane: usize,
+        batch: &mut Batch<'_>,
+    ) -> RedisResult<bool> {
+        let journal = &batch.feed.journal;
+        let cursor = self.lanes[lane].view.load().cursor(journal.id());
+        let is_owner = batch.feed.replica_end.is_none();
+        if self.holds_writes(lane)
+            || (is_owner && !self.detect_lost_records(client, journal, &cursor).await)
+        {
+            return Ok(false);
+        }
+        if client.earlier_names.is_empty() || batch.entries.is_empty() {
+            return Ok(true);
+        }
+
+        // A full server drops erasures, and may have room again for the batch itself.
+        if self.storage.is_full(lane) {
+            return Ok(false);
+        }
+        let entries = std::mem::take(&mut batch.entries);
+        batch.entries = Box::pin(self.carry_over(client, lane, journal, entries)).await?;
+        Ok(!self.storage.is_full(lane))
+    }
+
     /// Sends a batch, or only reads the cursors. The caller holds the lane's turn.
     pub(super) async fn send(
         &self,
         client: &Client,
         number: usize,
-        batch: Option<Batch<'_>>,
+        mut batch: Option<Batch<'_>>,
     ) -> bool {
+        // The lane's view may be of the next generation already.
+        if !self.is_current(client) {
+            return false;
+        }
+        if let Some(prepared) = &mut batch {
+            match self.prepare(client, number, prepared).await {
+                Ok(true) => {}
+                Ok(false) => batch = None,
+                Err(error) => {
+                    self.fail(&[number], error.to_string());
+                    return false;
+                }
+            }
+        }
+
         let lane = &self.lanes[number];
         let view = lane.view.load_full();
         let own = Feed::owned(self.journal.clone());
@@ -168,7 +211,7 @@ impl Valkey {
         let next = batch.as_ref().map_or(expected, |batch| batch.next);
         let next_bytes = Cursor { run: feed.run, started_ms, ..next }.encode_next();
         let expected_bytes = expected.encode_expected();
-        let step = batch.as_ref().filter(|_| !self.holds_writes(number)).map(|batch| Step {
+        let step = batch.as_ref().map(|batch| Step {
             expected: &expected_bytes,
             next: &next_bytes,
             complete_at: batch.complete_at,
@@ -180,7 +223,7 @@ impl Valkey {
         let write = Write { field: &field, step, cancelled: &cancelled };
         let asked = self.filling.peers.now();
         let server = client.route(number);
-        let result = self.storage.write(client, number, write).await;
+        let result = self.storage.write(client, client.lane_keys(number), write).await;
         if batch.is_some() {
             lane.has_failed_batch.store(result.is_err(), Ordering::Relaxed);
         }
@@ -205,21 +248,6 @@ impl Valkey {
             return false;
         }
 
-        if let Some(lost_ms) = self.filling.lost_until_ms() {
-            let complete_ms = view.cursor(self.journal.id()).complete_ms;
-            let is_set_back = clock::now().0 - (server_ms - complete_ms) < lost_ms;
-            if is_set_back || batch.is_none() {
-                let knows_more = self
-                    .lanes
-                    .iter()
-                    .any(|it| (1..lost_ms).contains(&it.born_ms.load(Ordering::Relaxed)));
-                let filling = Arc::clone(&self.filling);
-                let _ = spawn::blocking("valkey", move || {
-                    filling.observe_valkey(knows_more, is_set_back)
-                })
-                .await;
-            }
-        }
         lane.view.store(Arc::new(view));
         journal.valkey().waiting.confirm(number, next_place(journal, &cursor));
         journal.valkey().waiting.expire_local(number, clock::now());

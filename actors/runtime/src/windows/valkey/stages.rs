@@ -238,6 +238,7 @@ mod tests {
             let is_sent = |one: &&Placed| sent.iter().any(|known| known.place == one.place);
             let mut missing = journal.iter().filter(|one| !is_sent(one));
             assert!(missing.all(|one| one.entry.source.received_ms + 300_000 <= gap.events_ms));
+            assert!(journal.iter().all(|one| gap.contains(one) != is_sent(&one)));
 
             let range = gap.stage_place..gap.stage_place + place(100);
             let mut page = journal.clone();

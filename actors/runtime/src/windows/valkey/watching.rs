@@ -30,17 +30,18 @@ impl Valkey {
         }
     }
 
-    /// Runs until the node gets another window key.
+    /// Runs until the node gets another window key, or another generation begins.
     async fn watch_with_key(&self, window_key: [u8; 32]) {
         for lane in &self.lanes {
             lane.is_up.store(false, Ordering::Release);
         }
-        let client = Arc::new(Client::new(self.settings().clone(), window_key));
+        let generation = self.filling.generation.load_full();
+        let client = Arc::new(Client::new(self.settings().clone(), window_key, generation));
         self.client.store(Some(Arc::clone(&client)));
         let mut discovery = Discovery::new(Arc::clone(&client));
 
         let mut turn = 0;
-        while self.journal.window_key() == Some(window_key) {
+        while self.journal.window_key() == Some(window_key) && self.is_current(&client) {
             let was_down = self.failure().is_some();
             let down: Vec<usize> = (0..LANES).filter(|lane| !self.is_up(*lane)).collect();
 
@@ -60,7 +61,11 @@ impl Valkey {
                 tracing::info!("Valkey is in use again");
             }
             metrics::gauge!("verdict_valkey_lanes_down").set(self.lanes_down() as f64);
-            tokio::time::sleep(CHECK_INTERVAL).await;
+
+            self.end_stale(&client).await;
+            if self.is_current(&client) {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
         }
     }
 

@@ -73,17 +73,18 @@ impl Storage {
     pub async fn write(
         &self,
         client: &Client,
-        lane: usize,
+        names: LaneKeys<'_>,
         write: Write<'_>,
     ) -> RedisResult<Written> {
+        let lane = names.lane;
         let without_entries =
             Write { step: write.step.filter(|step| step.entries.is_empty()), ..write };
         let first = if self.is_full(lane) { without_entries } else { write };
 
-        match self.send(client, &SEND, lane, first).await {
+        match self.send(client, &SEND, names, first).await {
             Err(error) if error.code() == Some("OOM") => {
                 self.is_full[lane].store(true, Ordering::Relaxed);
-                self.send(client, &SEND_TO_FULL, lane, without_entries).await
+                self.send(client, &SEND_TO_FULL, names, without_entries).await
             }
             result => {
                 self.is_full[lane].store(false, Ordering::Relaxed);
@@ -97,20 +98,20 @@ impl Storage {
         &self,
         client: &Client,
         script: &Script,
-        lane: usize,
+        names: LaneKeys<'_>,
         write: Write<'_>,
     ) -> RedisResult<Written> {
-        let (mut keys, entries) = describe_entries(client.lane_keys(lane), &write);
+        let (mut keys, entries) = describe_entries(names, &write);
         let own_keys = keys.len();
         let add = |command: &mut Cmd| add_arguments(command, &write, &entries);
 
         for _ in 0..CALLS_MAX {
             let (server_ms, age_ms, cursors, long, wanted): Response =
-                client.run(script, lane, &keys, &add).await?;
+                client.run(script, names, &keys, &add).await?;
             if wanted.is_empty() {
                 let mut folds = Vec::new();
                 for (name, content) in long {
-                    folds.push(self.fold(client, lane, name, content));
+                    folds.push(self.fold(client, names, name, content));
                 }
                 join_all(folds).await;
 
@@ -127,7 +128,7 @@ impl Storage {
     async fn fold(
         &self,
         client: &Client,
-        lane: usize,
+        names: LaneKeys<'_>,
         name: String,
         content: Vec<u8>,
     ) -> Option<()> {
@@ -136,7 +137,7 @@ impl Storage {
 
         let keys = [name];
         let add = |command: &mut Cmd| _ = command.arg(&old.version[..]).arg(old.tail).arg(&new);
-        let is_folded: bool = client.run(&FOLD, lane, &keys, add).await.ok()?;
+        let is_folded: bool = client.run(&FOLD, names, &keys, add).await.ok()?;
 
         // Otherwise each parallel read of a busy key would fetch the new buckets.
         let [name] = &keys;

@@ -2,7 +2,7 @@
 
 use verdict_decisions::CompletedDecision;
 
-use super::super::{EventMark, append_alias, check_not_in_valkey, corrections};
+use super::super::{EventMark, append_alias, corrections};
 use super::evaluation::PendingRow;
 use super::{Batch, RowKey, RowResult};
 use crate::core::RuntimeCore;
@@ -22,10 +22,6 @@ pub(super) fn store_all(
     let own_first_ms = turn.find(&core.recording.journal, flow)?;
     let others_first_ms = batch.elsewhere.known.iter().filter_map(|known| known.first_decision_ms);
     let live_since_ms = others_first_ms.chain(own_first_ms).min();
-
-    for row in rows.iter().filter(|row| row.stage.is_ok() && row.earlier.events.is_empty()) {
-        check_not_in_valkey(core, flow, row.key.at.0)?;
-    }
 
     let recorded = rows.iter().filter(|row| row.stage.is_ok() || row.earlier.record.is_some());
     let oldest_row = recorded.map(|row| row.key.at).min();

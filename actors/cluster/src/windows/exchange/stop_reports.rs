@@ -10,7 +10,7 @@ use verdict_actors::Handle;
 use verdict_actors::windows::peers::{OutcomeNames, StopProof};
 use verdict_windows::{Cursor, Origin, Scope};
 
-use super::relay::served_flows;
+use super::departures::served_flows;
 use super::{WindowRequest, WindowResponse};
 use crate::duty::Agent;
 
