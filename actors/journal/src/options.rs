@@ -192,8 +192,6 @@ pub struct JournalRecovery {
     /// Whether the windows lack the events of compacted segments, and must be filled from the records.
     #[serde(skip)]
     pub needs_filling: bool,
-    /// Whether the windows began without a checkpoint, and so have only this journal's events.
-    #[serde(skip)]
 }
 
 /// Status of the journal.
