@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from deploy_checks.common import Json, require, wait
-from valkey_storage.connection import Connection, Word, read_script
+from valkey_storage.connection import Connection
 
 from . import job
 
@@ -194,21 +194,3 @@ class Bench:
                 time.sleep(max(0, started + number / HOT_PER_SECOND - time.monotonic()))
                 cards.decide([payment(0, shops=10**9)])
             return {"a hot key": {"key_bytes": size, **cards.cost_since(before, decisions)}}
-
-    def measure_claims(self) -> Figures:
-        """A backfill claims its range in every lane. A read asks for the senders while a member is absent."""
-        keys = ["vd{00}", "vd{00}:c", f"vd{{00}}:{0:016}:cf{2**63}"]
-
-        def measure(name: str, calls: list[list[Word]]) -> float:
-            script = self.valkey.call("SCRIPT", "LOAD", read_script(name))
-            self.valkey.call("CONFIG", "RESETSTAT")
-            for arguments in calls * 200:
-                self.valkey.call("EVALSHA", script, len(keys), *keys, *arguments)
-            return float(self.valkey.info("cmdstat_evalsha").partition("usec_per_call=")[2].split(",")[0])
-
-        claim_us = measure("claim", [[2**60 + node, 2**60 + node, 0, 2**45, 600_000] for node in range(5)])
-        size = LANES * self.valkey.call("MEMORY", "USAGE", keys[2])
-        return {
-            "a claim among five nodes": {"key_bytes": size, "valkey_us": round(LANES * claim_us)},
-            "a read of the claims": {"valkey_us": round(measure("senders", [[] for _ in range(5)]))},
-        }

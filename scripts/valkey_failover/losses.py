@@ -116,21 +116,17 @@ def check_double_in_backfill(stack: ExitStack, program: Path) -> None:
     """A request that two nodes have decided counts once, although a backfill came before they met."""
     server = Server(stack)
     later = Node(stack, program, [server.url])
-    witness, earlier = (
-        Node(stack, program, [server.url], {"cluster.join": later.call("/v1/admin/tokens", {"voter": False})["token"]})
-        for _ in range(2)
-    )
+    token = later.call("/v1/admin/tokens", {"voter": False})["token"]
+    earlier = Node(stack, program, [server.url], {"cluster.join": token})
     later.put_flow("pay", "30d")
     earlier.expect("pay", "card", 0)
 
     payment = {"request_id": "twice", "input": {"card": "card"}}
-    for node in (witness, later):
-        node.kill()
+    later.kill()
     earlier.call("/v1/decisions/pay", payment)
     earlier.kill()
 
-    for node in (later, witness):
-        node.start()
+    later.start()
     later.call("/v1/decisions/pay", payment)
     later.change_flow("pay", "31d")
     wait("the backfill ends", lambda: "a window is filled" in (later.folder / "log").read_text())

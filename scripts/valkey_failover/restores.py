@@ -3,7 +3,6 @@
 import os
 import shutil
 import subprocess
-import time
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path
@@ -53,10 +52,14 @@ def restore(node: Node) -> None:
     accept_losses(node)
 
 
+def pay_with_id(node: Node, request_id: str, card: str, flow: str = "pay") -> Json:
+    return node.call(f"/v1/decisions/{flow}", {"request_id": request_id, "input": {"card": card}})
+
+
 def check_resent_label(stack: ExitStack, program: Path) -> None:
     """Chargebacks that are sent again after a restore count once, and a new one counts too."""
     node = start_with_store(stack, program, Server(stack))
-    put_label_flow(node)
+    put_label_flow(node, has_rule=True)
     node.expect("pay", "card", 0)
 
     # So many that the key folds some of them into its buckets.
@@ -64,166 +67,39 @@ def check_resent_label(stack: ExitStack, program: Path) -> None:
     command(node, "backup")
     for payment in payments[1:]:
         charge_back(node, payment)
+    wait("the chargebacks count", lambda: node.peek("pay", "card") == (59, []))
 
     restore(node)
-    node.expect("pay", "card", 59)
-    for payment in payments:
-        charge_back(node, payment)
-    node.expect("pay", "card", 60)
-
-
-def check_resent_busy_label(stack: ExitStack, program: Path) -> None:
-    """A key with more chargebacks than it remembers has a mark when one is sent again after a restore."""
-    node = start_with_store(stack, program, Server(stack))
-    put_label_flow(node)
     node.expect("pay", "card", 0)
-
-    payments = [payment for _ in range(22) for payment in node.pay("pay", ["card"] * 100)]
-    command(node, "backup")
     for payment in payments:
         charge_back(node, payment)
-    node.expect("pay", "card", len(payments))
-
-    restore(node)
-    node.expect("pay", "card", len(payments))
-    charge_back(node, payments[0])
-    wait("the count has a mark", lambda: node.peek("pay", "card") == (len(payments) + 1, ["windows_partial"]))
-    wait("the status names the doubt", lambda: "may repeat them" in node.warnings())
+    wait("each chargeback counts once", lambda: node.peek("pay", "card") == (60, []))
 
 
 def check_resent_payment(stack: ExitStack, program: Path) -> None:
-    """After a restore, a resent payment marks its windows at any member, and so does the loss of the kept counts."""
-    server = Server(stack)
-    node = start_with_store(stack, program, server)
-    node.put_flow("pay", "30d")
-    command(node, "backup")
-
-    payment = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
-    node.call("/v1/decisions/pay", payment)
-    restore(node)
-    member = Node(stack, program, [server.url], {"cluster.join": node.call("/v1/admin/tokens", {})["token"]})
-    member.expect("pay", "card", 1)
-
-    require("windows_partial" in member.call("/v1/decisions/pay", payment)["degraded"], "the resent one has no mark")
-    wait("the status names the doubt", lambda: "may repeat them" in member.warnings())
-    wait("the other node has the mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
-    accept_losses(node)
-    node.expect("pay", "card", 2)
-
-    server.ask("flushall")
-    wait("the status names the loss", lambda: "Valkey has lost them" in node.warnings())
-    wait("the lower count has a mark", lambda: node.peek("pay", "card") == (1, ["windows_partial"]))
-
-
-def pay_with_id(node: Node, request_id: str, card: str, flow: str = "pay") -> Json:
-    return node.call(f"/v1/decisions/{flow}", {"request_id": request_id, "input": {"card": card}})
-
-
-def check_resent_request_id(stack: ExitStack, program: Path) -> None:
-    """After a restore, each payment that is resent without its time has a mark, and new payments have none."""
+    """After each restore the counts equal the records, and resent payments count once without a mark."""
     node = start_with_store(stack, program, Server(stack))
     node.put_flow("pay", "30d")
+    pay_with_id(node, "kept", "card")
     command(node, "backup")
 
-    # So many that the key folds the first ones into its buckets.
-    for number in range(14):
-        pay_with_id(node, f"lost-{number}", "card")
-        node.expect("pay", "card", number + 1)
-    restore(node)
-    node.expect("pay", "card", 14)
+    # More than a key can recognise, and one without an id.
+    payments: list[Json] = [{"request_id": f"lost-{number}", "input": {"card": "card"}} for number in range(60)]
+    payments.append({"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}})
 
-    for card in ["card", "another"]:
-        require(pay_with_id(node, f"new-{card}", card)["degraded"] == [], f"a new payment of {card} has a mark")
+    for is_restored in (False, True, True):
+        if is_restored:
+            restore(node)
+        node.expect("pay", "card", 1)
 
-    # The second one shows that an acceptance covers no later repeat.
-    for lost in ["lost-0", "lost-13"]:
-        require("windows_partial" in pay_with_id(node, lost, "card")["degraded"], f"{lost} has no mark")
-        wait("the status names the doubt", lambda: "may repeat them" in node.warnings())
-        accept_losses(node)
-        wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
+        for payment in payments:
+            require(node.call("/v1/decisions/pay", payment)["degraded"] == [], f"{payment} has a mark")
+        node.expect("pay", "card", 1 + len(payments))
 
 
-def check_resent_after_acceptance(stack: ExitStack, program: Path) -> None:
-    """An accepted doubt covers no later resend, whether a busy key has forgotten its id or it names its time."""
+def check_import_after_restore(stack: ExitStack, program: Path) -> None:
+    """A file brings back the payments that a restore has lost, and they count once."""
     node = start_with_store(stack, program, Server(stack))
-    node.put_flow("pay", "30d")
-    command(node, "backup")
-
-    dated = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
-    node.call("/v1/decisions/pay", dated)
-    for number in range(60):
-        pay_with_id(node, f"lost-{number}", "card")
-        node.expect("pay", "card", number + 2)
-    restore(node)
-    node.expect("pay", "card", 61)
-
-    by_id = {"request_id": "lost-0", "input": {"card": "card"}}
-    for payment in [dated, by_id, dated]:
-        require("windows_partial" in node.call("/v1/decisions/pay", payment)["degraded"], f"{payment} has no mark")
-        accept_losses(node)
-        wait("the mark ends", lambda: node.peek("pay", "card")[1] == [])
-
-    # The node has not seen the acceptance yet when the second payment arrives.
-    node.call("/v1/decisions/pay", dated)
-    accept_losses(node)
-    node.call("/v1/decisions/pay", dated)
-    wait("another loss is open", lambda: list_open_losses(node))
-    require(list_open_losses(node)[0]["cause"].endswith("after that time"), "the advice is cut off")
-    require(node.peek("pay", "card")[1] == ["windows_partial"], "the acceptance has covered a later payment")
-
-
-def check_resent_outlasts_original(stack: ExitStack, program: Path) -> None:
-    """The mark of a resent payment lasts while that payment counts, also after the original has left."""
-    node = start_with_store(stack, program, Server(stack))
-    node.put_flow("pay", "40s")
-    command(node, "backup")
-
-    pay_with_id(node, "lost", "card")
-    node.expect("pay", "card", 1)
-    restore(node)
-    restored = time.monotonic()
-
-    # The resent payment must stay in the window for some time after the restore has left it.
-    wait("the restore is old enough", lambda: time.monotonic() > restored + 10)
-    require("windows_partial" in pay_with_id(node, "lost", "card")["degraded"], "the resent one has no mark")
-    wait("the restore has left the window", lambda: time.monotonic() > restored + 43)
-    require(node.peek("pay", "card")[1] == ["windows_partial"], "the mark has ended before the resent payment")
-
-
-def check_resent_payment_and_label(stack: ExitStack, program: Path) -> None:
-    """A resent payment that no window counts has no mark, and its chargeback has one, also after a second restore."""
-    server = Server(stack)
-    node = start_with_store(stack, program, server)
-    put_label_flow(node, has_rule=True)
-    node.expect("pay", "card", 0)
-    command(node, "backup")
-
-    for lost in ["first", "second"]:
-        charge_back(node, pay_with_id(node, lost, "card"))
-    node.expect("pay", "card", 2)
-    restore(node)
-    node.expect("pay", "card", 2)
-
-    first, second = [pay_with_id(node, lost, "card") for lost in ["first", "second"]]
-    require(second["degraded"] == [], "a payment that counts nowhere has a mark")
-    charge_back(node, first)
-    wait("the count has a mark", lambda: node.peek("pay", "card") == (3, ["windows_partial"]))
-    accept_losses(node)
-    node.expect("pay", "card", 3)
-
-    # After this, only Valkey has the time of the resent payments.
-    wait("the mark has left Valkey", lambda: not server.ask("keys vd{00}:*:cm").strip())
-    command(node, "backup")
-    restore(node)
-    node.expect("pay", "card", 3)
-    charge_back(node, second)
-    wait("the count has a mark again", lambda: node.peek("pay", "card") == (4, ["windows_partial"]))
-
-
-def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
-    """An operator who has kept Valkey's counts can still empty Valkey, and complete the windows from a file."""
-    server = Server(stack)
-    node = start_with_store(stack, program, server)
     node.put_flow("pay", "30d")
     command(node, "backup")
 
@@ -231,16 +107,31 @@ def check_import_after_acceptance(stack: ExitStack, program: Path) -> None:
     node.call("/v1/decisions/pay", {"as_of": paid, "input": {"card": "card"}})
     node.expect("pay", "card", 1)
     restore(node)
-    node.expect("pay", "card", 1)
+    node.expect("pay", "card", 0)
 
-    server.ask("flushall")
-    wait("the status names the remedy", lambda: "--complete-from" in node.warnings())
-
-    words = ["import", "events", "lost.csv", "--flow", "pay", "--complete-from", "2000-01-01T00:00:00Z"]
-
-    # The node refuses the file until it has seen that all lanes are empty.
     (node.folder / "lost.csv").write_text(f"id,time,card\nlost,{paid},card\n")
-    wait("the import warns of a resend", lambda: "would count twice" in command(node, *words))
+    command(node, "import", "events", "lost.csv", "--flow", "pay")
+    wait("the imported payment counts once", lambda: node.peek("pay", "card") == (1, []))
+
+
+def check_refill_without_room(stack: ExitStack, program: Path) -> None:
+    """A refill that would not fit does not start, says so, and leaves the mark until it has room."""
+    server = Server(stack)
+    node = start_with_store(stack, program, server)
+    node.put_flow("pay", "30d")
+    node.pay("pay", ["card"])
+    command(node, "backup")
+    node.pay("pay", ["card"])
+    node.expect("pay", "card", 2)
+
+    server.ask("setrange ballast 20000000 x")
+    server.ask("config set maxmemory 36mb")
+    restore(node)
+    wait("the status names the lack of room", lambda: "a refill does not fit" in node.warnings())
+    require(node.peek("pay", "card")[1], "the count of a lost record has no mark")
+    require(not server.ask("keys vd{00}g*").strip(), "the refill has started")
+
+    server.ask("config set maxmemory 0")
     node.expect("pay", "card", 1)
 
 
@@ -272,14 +163,14 @@ def check_retry_at_new_node(stack: ExitStack, program: Path) -> None:
 
 
 def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
-    """Replacing the restored node leaves no mark, and the others still detect a resend and the loss of its counts."""
+    """Replacing the restored node keeps its generation, and leaves no mark."""
     server = Server(stack)
     restored = start_with_store(stack, program, server)
     restored.put_flow("pay", "30d")
+    restored.pay("pay", ["card"])
     command(restored, "backup")
 
-    payment = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
-    restored.call("/v1/decisions/pay", payment)
+    pay_with_id(restored, "lost", "card")
     restore(restored)
 
     def join(member: Node) -> Node:
@@ -297,57 +188,13 @@ def check_restored_node_replaced(stack: ExitStack, program: Path) -> None:
     for node in nodes:
         node.expect("pay", "card", 1)
 
-    require("windows_partial" in nodes[2].call("/v1/decisions/pay", payment)["degraded"], "the resent one has no mark")
-    wait("Valkey has the mark", lambda: server.ask("keys vd{00}:*:cm").strip())
-
-    # The doubt outlasts the node that has raised it.
-    command(nodes[0], "admin", "members", "retire", "4", "--why", "a check")
-    nodes.pop().stop()
-    wait("another node has the doubt", lambda: any("may repeat them" in node.warnings() for node in nodes))
-
-    def accept_and_peek() -> bool:
-        if list_open_losses(nodes[0]):
-            accept_losses(nodes[0])
-        return all(node.peek("pay", "card") == (2, []) for node in nodes)
-
-    wait("the marks end", accept_and_peek)
-
-    (nodes[0].folder / "lost.csv").write_text(f"id,time,card\nlost,{payment['as_of']},card\n")
-    refusal = attempt_command(nodes[0], "import", "events", "lost.csv", "--flow", "pay").stderr
-    require("could count twice" in refusal, f"the lost payment is imported: {refusal}")
-
-    server.ask("flushall")
-    wait("the status names the loss", lambda: "Valkey has lost them" in nodes[1].warnings())
-    wait("the lower count has a mark", lambda: nodes[1].peek("pay", "card") == (1, ["windows_partial"]))
-
-
-def check_second_restore(stack: ExitStack, program: Path) -> None:
-    """The mark of a payment that counts twice outlasts a second restore, until an operator accepts it by itself."""
-    server = Server(stack)
-    node = start_with_store(stack, program, server)
-    node.put_flow("pay", "30d")
-    command(node, "backup")
-
-    payment = {"as_of": datetime.now(UTC).isoformat(), "input": {"card": "card"}}
-    node.call("/v1/decisions/pay", payment)
-    restore(node)
-    node.expect("pay", "card", 1)
-
-    node.call("/v1/decisions/pay", payment)
-    wait("Valkey has the mark", lambda: server.ask("keys vd{00}:*:cm").strip())
-
-    # This backup knows neither the first restore nor the mark.
-    restore(node)
-    wait("the status names the doubt", lambda: "had a mark before a restore" in node.warnings())
-    wait("the count has a mark", lambda: node.peek("pay", "card") == (2, ["windows_partial"]))
-
-    accept_losses(node)
-    node.expect("pay", "card", 2)
-    wait("the mark has left Valkey", lambda: not server.ask("keys vd{00}:*:cm").strip())
+    pay_with_id(nodes[2], "lost", "card")
+    for node in nodes:
+        node.expect("pay", "card", 2)
 
 
 def check_backfill_after_restore(stack: ExitStack, program: Path) -> None:
-    """A window that is backfilled after a restore has a mark, which an operator can end."""
+    """A window that is backfilled after a restore counts each record once."""
     node = start_with_store(stack, program, Server(stack))
     node.put_flow("pay", "30d")
     node.pay("pay", ["card"])
@@ -355,9 +202,7 @@ def check_backfill_after_restore(stack: ExitStack, program: Path) -> None:
     restore(node)
     node.expect("pay", "card", 1)
 
-    node.change_flow("pay", "29d")
-    wait("the count has a mark", lambda: node.peek("pay", "card") == (1, ["windows_partial"]))
-    accept_losses(node)
+    node.put_flow("pay", "29d")
     node.expect("pay", "card", 1)
 
 

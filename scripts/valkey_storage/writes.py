@@ -228,15 +228,6 @@ def check_late_erasures(lane: Lane) -> None:
     require(b"payment" not in lane.content(NEW), "an erasure keeps the payment of a node whose clock is ahead")
 
 
-def check_claims(lane: Lane) -> None:
-    """An heir without witnesses continues only beyond the range that the lost owner has claimed."""
-    keys = [f"{CURSORS}f1"]
-    for sender, start, end, granted in [(1, 0, 50, 1), (1, 20, 50, 1), (2, 20, 90, 0), (2, 50, 90, 1)]:
-        response = lane.run("claim", keys, "journal", sender, start, end, 600_000)
-        require(response == granted, f"the claim of sender {sender} from {start} gives {response}")
-    require(lane.run("senders", keys) == [b"2"], "a reader does not find the sender")
-
-
 def check_scripts() -> None:
     with empty_server() as admin:
         lane = Lane(admin)
@@ -244,5 +235,4 @@ def check_scripts() -> None:
         check_folds(lane)
         check_erasures(lane)
         check_late_erasures(lane)
-        check_claims(lane)
     print("ok: a write can be repeated after each of its commands", flush=True)

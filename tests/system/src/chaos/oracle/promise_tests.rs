@@ -178,6 +178,25 @@ fn a_window_without_a_mark_that_differs_from_its_records_is_caught() {
 }
 
 #[test]
+fn a_window_may_lack_only_a_record_that_was_lost_before_the_read() {
+    let violations = |destroyed_us: u64, has_record: bool| {
+        let read = Charge { node: 2, ..charge(1, 0) };
+        let destroyed = Record::Destroyed { node: 1, at_us: destroyed_us };
+        let records = [Record::Charge(charge(0, 0)), destroyed, Record::Charge(read)];
+
+        let mut kept = Kept { charged: vec![windows::input(1, 1)], ..Kept::default() };
+        kept.charged.extend(has_record.then(|| windows::input(1, 0)));
+        let mut checks = CheckResult::default();
+        super::windows::check(&records, &kept, None, &mut checks);
+        checks.violations.len()
+    };
+
+    assert_eq!(violations(SECOND + 2, false), 0);
+    assert_eq!(violations(SECOND + 2, true), 1);
+    assert_eq!(violations(3 * SECOND, false), 1);
+}
+
+#[test]
 fn a_backup_that_lacks_what_it_claimed_is_caught() {
     let forgeries: [fn(&mut History); 6] = [
         |it| it.verified.fault = Some("a hash differs".to_owned()),

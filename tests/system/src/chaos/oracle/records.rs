@@ -60,6 +60,10 @@ impl Losses {
         self.0.contains_key(&node)
     }
 
+    pub(super) fn has_before(&self, node: u64, at_us: u64) -> bool {
+        self.0.get(&node).is_some_and(|loss| loss.at_us < at_us)
+    }
+
     pub(super) fn has_any_before(&self, at_us: u64) -> bool {
         self.0.values().any(|loss| loss.at_us < at_us)
     }

@@ -1,6 +1,7 @@
 //! Invariants 13 to 16: windows, their lag, homes and regions that were cut off. Also 27, for retries.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 
 use super::CheckResult;
 use super::retries::UNSEEN;
@@ -67,15 +68,26 @@ fn describe(payment: &Payment, reading: &Reading) -> String {
     format!("decision {} of node {node} at {begin_us} us for {card:?}", reading.decision_id)
 }
 
+/// Returns the periods in which a member joined and was removed.
+fn churns(records: &[Record]) -> Vec<Range<u64>> {
+    let (mut periods, mut begun_us) = (Vec::new(), None);
+    for record in records {
+        match record {
+            Record::Fault { at_us, .. } => begun_us = Some(*at_us),
+            Record::Healed { name, at_us } if name == "churn" => {
+                periods.push(begun_us.unwrap_or(*at_us)..*at_us);
+            }
+            _ => {}
+        }
+    }
+    periods
+}
+
 pub fn check(records: &[Record], checks: &mut CheckResult) {
-    let removals_us = records.iter().filter_map(|record| match record {
-        Record::Healed { name, at_us } if name == "churn" => Some(*at_us),
-        _ => None,
-    });
-    let removals_us: Vec<u64> = removals_us.collect();
+    let churns = churns(records);
     for card in cards(records).values() {
         for (payment, reading) in &card.reads {
-            check_read(card, payment, reading, &removals_us, checks);
+            check_read(card, payment, reading, &churns, checks);
         }
         check_exact(card, checks);
         check_retries(card, checks);
@@ -93,7 +105,7 @@ fn check_read(
     card: &CardHistory<'_>,
     read: &Payment,
     reading: &Reading,
-    removals_us: &[u64],
+    churns: &[Range<u64>],
     checks: &mut CheckResult,
 ) {
     checks.count("lags", 1);
@@ -110,10 +122,11 @@ fn check_read(
             checks.add(WINDOWS, format!("{} {what}", describe(read, reading)));
         }
         let due = card.acknowledged_us(position).filter(|at_us| *at_us < complete_us);
-        // The lag covers members. A node that has just joined marks that it lacks a removed one's counts.
+        // The lag covers members. The counts of a removed one have a mark until its heir has them.
         let is_removed = |it: &&Payment| {
-            let between = it.end_us..read.begin_us;
-            !is_permanent(it.node) && removals_us.iter().any(|at_us| between.contains(at_us))
+            let is_between =
+                |churn: &Range<u64>| it.end_us <= churn.end && churn.start < read.begin_us;
+            !is_permanent(it.node) && churns.iter().any(is_between)
         };
         let is_named = reading.is_partial && card.attempts_of(position).iter().any(is_removed);
         if let Some(at_us) = due.filter(|_| times == 0 && !is_named) {

@@ -1,4 +1,6 @@
 //! Invariant 22: a window equals the records that it counts, or the decision is marked.
+//!
+//! A record that was lost with its node counts until the rebuild, and may be absent after it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -66,8 +68,7 @@ pub fn check(records: &[Record], kept: &Kept, kills: Option<&[Kill]>, checks: &m
     };
     for charges in cards.values() {
         let has_record = |charge: &&Charge| recorded.contains(&input(charge.card, charge.position));
-        let may_count: Vec<bool> =
-            charges.iter().map(|charge| has_record(charge) || losses.has(charge.node)).collect();
+        let is_recorded: Vec<bool> = charges.iter().map(has_record).collect();
         for read in charges.iter().filter(|read| has_right_time(read)) {
             let Some(sum) = read.sum.filter(|sum| !sum.is_marked) else { continue };
             let is_long = flow_of(read.card) == LONG_FLOW;
@@ -75,14 +76,17 @@ pub fn check(records: &[Record], kept: &Kept, kills: Option<&[Kill]>, checks: &m
             checks.count("long windows against records", is_long.into());
             // The lag is in whole milliseconds.
             let complete_us = read.begin_us.saturating_sub((sum.lag_ms + 1) * 1_000);
-            for (charge, may_count) in charges.iter().zip(&may_count) {
+            for (charge, &is_recorded) in charges.iter().zip(&is_recorded) {
+                let may_count = is_recorded || losses.has(charge.node);
+                let is_lost = !is_recorded && losses.has_before(charge.node, read.end_us);
                 let is_due = charge.sum.is_some()
+                    && !is_lost
                     && charge.end_us < complete_us
                     && (is_long || read.end_us < charge.begin_us + COUNTED_US)
                     && has_right_time(charge);
                 let is_reserved = may_be_reserved(charge, read, kills);
                 let most =
-                    u64::from((*may_count || is_reserved) && charge.position != read.position);
+                    u64::from((may_count || is_reserved) && charge.position != read.position);
                 let least = u64::from(is_due).min(most);
                 let times = (sum.value >> (2 * charge.position)) & 3;
                 if !(least..=most).contains(&times) {

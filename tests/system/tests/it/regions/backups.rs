@@ -186,7 +186,7 @@ fn records_of_a_limited_flow_go_only_to_the_store_of_their_region() {
     let whole = [&restore[..], &["--with-store", "node-2/node.toml", "--outside-regions"]].concat();
     assert!(cluster.run(1, &whole).contains("(1 erased)"));
 
-    // A new node of the region takes the journal, with its window counts.
+    // A new node of the region takes the journal, and counts its records.
     let journal = store_us.join("pins").read_dir().unwrap().next().unwrap().unwrap().file_name();
     cluster.run(1, &["restore", "--config", "node-1/node.toml"]);
     cluster.start_again(1);

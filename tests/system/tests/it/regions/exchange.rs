@@ -197,10 +197,9 @@ fn a_partition_is_marked_and_heals(cluster: &Regions) {
 }
 
 fn a_lost_member_leaves_a_gap_until_the_loss_is_accepted(cluster: &Regions, silent: u64) {
-    for flow in ["hour", "moment"] {
-        cluster.decide(silent, flow, &request("last"));
-    }
+    let [first, _] = ["hour", "moment"].map(|flow| cluster.decide(silent, flow, &request("last")));
     assert_eq!(count(cluster, 1, "hour", "last"), 1);
+    wait_safe_to_stop(cluster, silent);
     // A node that is killed while it decides leaves a possible loss.
     cluster.decide(silent, "hour", &request("unsent"));
     cluster.kill(silent);
@@ -208,13 +207,15 @@ fn a_lost_member_leaves_a_gap_until_the_loss_is_accepted(cluster: &Regions, sile
     cluster.runtime.block_on(cluster.change_member(silent, "remove")).unwrap();
     wait_partial(cluster, 1, "ledger", false);
     wait_partial(cluster, 1, "moment", false);
-    // Its node never returns, so even a retry is decided.
+    // The heir has the first decision, and the rebuild counts it once.
+    eventually(|| count(cluster, 1, "hour", "last"), |count| *count == 1);
     let again = cluster.decide(1, "hour", &request("last"));
-    assert_eq!(again["degraded"], json!(["windows_partial", "decided_again"]));
+    let is_marked = again["degraded"] == json!(["windows_partial", "decided_again"]);
+    assert!(again["decision_id"] == first["decision_id"] || is_marked, "{again}");
 
     cluster.kill(1);
     cluster.start_again(1);
-    assert_eq!(count(cluster, 1, "hour", "last"), 1);
+    eventually(|| count(cluster, 1, "hour", "last"), |count| *count == 1);
     assert_eq!(probe(cluster, 1, "hour", "any")["windows"]["partial"], true);
     let joined = cluster.add(Place::learner("eu", "b"));
     wait_partial(cluster, joined, "ledger", false);
@@ -287,7 +288,7 @@ fn a_backfill_reads_the_replica_of_a_member_that_is_away_and_counts_nothing_twic
     cluster.runtime.block_on(cluster.change_member(away, "remove")).unwrap();
     assert_complete(&cluster, &[1, other], 2);
 
-    // One of the two is the heir. It gets the removed member's counts back, and adds only the rest.
+    // One of the two is the heir. It counts the removed member's journal again.
     for id in [1, other] {
         lose_checkpoint(&cluster, id);
         assert_complete(&cluster, &[1, other], 2);

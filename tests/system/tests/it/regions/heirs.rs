@@ -1,4 +1,4 @@
-//! Retries and labels of requests whose first node is gone.
+//! Counts, retries and labels of requests whose first node is gone.
 
 use serde_json::{Value as Json, json};
 
@@ -170,20 +170,17 @@ fn accept_until_complete(cluster: &Regions) {
     eventually(accept_and_probe, |probe| probe["degraded"] == json!([]));
 }
 
-/// Starts a cluster whose first node counts the payments of `card` and `stolen`, and the chargeback of
-/// `stolen`, although their records are lost.
+/// Starts a cluster that has lost the payments of `card` and `stolen`, and the chargeback of `stolen`.
 fn start_with_lost_records(layout: Layout) -> Regions {
     let cluster = start(layout);
-    let lost = lose_records(&cluster);
-    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
+    lose_records(&cluster, cluster.add(Place::learner("eu", "b")));
 
-    accept_until_complete(&cluster);
+    assert_counts(&cluster, 1, 0);
     cluster
 }
 
-/// Returns the member that has lost these records.
-fn lose_records(cluster: &Regions) -> u64 {
-    let lost = cluster.add(Place::learner("eu", "b"));
+/// Removes a member whose newest records only the first node's windows have, and accepts that loss.
+fn lose_records(cluster: &Regions, lost: u64) {
     pay(cluster, lost, "card");
     pay(cluster, lost, "stolen");
     charge_back(cluster, lost, "stolen", "before");
@@ -191,12 +188,21 @@ fn lose_records(cluster: &Regions) -> u64 {
     wait_for_count(cluster, 1, "stolen", "windows.frauds", 1);
     wait_safe_to_stop(cluster, lost);
 
-    // Only the batches survive.
     cluster.kill(lost);
     cluster.stop(1);
     std::fs::remove_dir_all(cluster.dir(1).join("data/copies")).unwrap();
     cluster.start_again(1);
-    lost
+
+    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
+    accept_until_complete(cluster);
+}
+
+/// Requires that both windows of both cards have a count.
+fn assert_counts(cluster: &Regions, node: u64, count: u64) {
+    for card in ["card", "stolen"] {
+        wait_for_count(cluster, node, card, "windows.frauds", count);
+        wait_for_count(cluster, node, card, "windows.payments", count);
+    }
 }
 
 /// Resends both lost payments at a node, each with a chargeback, and requires that all count once.
@@ -208,96 +214,38 @@ fn assert_resends_count_once(cluster: &Regions, node: u64) {
     }
 
     // The labels are counted in their order, so a double of the first one would show by now.
-    for card in ["card", "stolen"] {
-        wait_for_count(cluster, node, card, "windows.frauds", 1);
-        wait_for_count(cluster, node, card, "windows.payments", 1);
-    }
+    assert_counts(cluster, node, 1);
+}
+
+fn set_length(cluster: &Regions, length: &str) {
+    cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", length))]);
 }
 
 #[test]
 fn resends_of_lost_records_count_once_at_a_new_node_and_in_a_backfill() {
     let cluster = start_with_lost_records(alone());
     let joined = cluster.add(Place::learner("eu", "b"));
-    wait_for_count(&cluster, joined, "card", "windows.payments", 1);
+    assert_counts(&cluster, joined, 0);
 
     assert_resends_count_once(&cluster, joined);
-    for node in [joined, 1] {
-        wait_for_count(&cluster, node, "card", "windows.payments", 1);
+    assert_counts(&cluster, 1, 1);
+    assert_eq!(pay(&cluster, 1, "card"), pay(&cluster, joined, "card"));
 
-        let retry = pay(&cluster, node, "card");
-        assert!(retry["degraded"].as_array().unwrap().contains(&json!("decided_again")), "{retry}");
-    }
-
-    // A stand-in is chosen within seconds, and each new length makes a backfill.
-    let mut days = 1;
-    let backfill = || {
-        days += 1;
-        cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", &format!("{days}d")))]);
-
-        let probe = json!({ "input": { "card": "card" }, "test": true });
-        let record = cluster.record(1, &cluster.decide(1, "pay", &probe));
-        record["windows"].as_array().unwrap().iter().map(|it| it["value"].clone()).collect()
-    };
-    eventually(backfill, |values: &Vec<Json>| *values == [1, 1]);
-
-    wait_for_count(&cluster, 1, "stolen", "windows.frauds", 1);
-    wait_for_count(&cluster, 1, "stolen", "windows.payments", 1);
-}
-
-/// Gives both windows another length, and requires that their backfill lacks the lost records.
-fn lengthen_windows(cluster: &Regions, node: u64) {
-    cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", "2d"))]);
-    wait_for_count(cluster, node, "stolen", "windows.payments", 0);
-    wait_for_count(cluster, node, "stolen", "windows.frauds", 0);
-}
-
-/// Requires the counts of [`assert_resends_count_once`] in windows of a length.
-fn assert_counts_over(cluster: &Regions, length: &str) {
-    cluster.apply(&[("flows/pay.yaml", &PAY.replace("1d", length))]);
-
-    for card in ["card", "stolen"] {
-        wait_for_count(cluster, 1, card, "windows.payments", 1);
-        wait_for_count(cluster, 1, card, "windows.frauds", 1);
-    }
+    set_length(&cluster, "2d");
+    assert_counts(&cluster, 1, 1);
 }
 
 #[test]
 fn resends_of_lost_records_count_once_in_a_newer_window_and_after_its_rollback() {
     let cluster = start_with_lost_records(alone());
-    lengthen_windows(&cluster, 1);
+    set_length(&cluster, "2d");
+    assert_counts(&cluster, 1, 0);
 
     assert_resends_count_once(&cluster, 1);
     for length in ["1d", "3d", "2d"] {
-        assert_counts_over(&cluster, length);
+        set_length(&cluster, length);
+        assert_counts(&cluster, 1, 1);
     }
-}
-
-#[test]
-fn a_window_that_was_removed_at_the_choice_of_a_stand_in_returns_with_a_mark() {
-    let cluster = start(alone());
-    let lost = lose_records(&cluster);
-
-    let set_length = |length: &str| {
-        let mut flow = cluster.get(1, "/v1/objects/flow/pay").body["body"].clone();
-        flow["windows"]["payments"]["over"] = json!(length);
-        cluster
-            .wait_served(cluster.put(1, "flow", "pay", &flow).body["revision"].as_u64().unwrap());
-    };
-    set_length("2d");
-    pay(&cluster, 1, "card");
-    set_length("3d");
-
-    cluster.runtime.block_on(cluster.change_member(lost, "remove")).unwrap();
-    accept_until_complete(&cluster);
-    wait_for_count(&cluster, 1, "card", "windows.payments", 1);
-
-    set_length("2d");
-    let warnings = || cluster.get(1, "/v1/status").body["runtime"]["warnings"].to_string();
-    eventually(warnings, |text| text.contains("while the window was removed"));
-    assert_eq!(pay(&cluster, 1, "other")["degraded"], json!(["windows_partial"]));
-
-    set_length("1d");
-    wait_for_count(&cluster, 1, "card", "windows.payments", 1);
 }
 
 #[test]
@@ -306,35 +254,52 @@ fn resends_of_lost_records_count_once_after_a_restore() {
     let layout = || super::backups::layout(store.path(), 1);
 
     let old = start_with_lost_records(layout());
+    pay(&old, 1, "kept");
     old.run(1, &["backup"]);
     drop(old);
 
-    for (is_at_new_node, has_new_windows) in [(false, false), (true, false), (true, true)] {
+    for is_at_new_node in [false, true] {
         let cluster = Regions::restore_from_store(layout());
         accept_until_complete(&cluster);
 
         // The lost node had the number 2.
         std::fs::create_dir(cluster.dir(2)).unwrap();
         let node = if is_at_new_node { cluster.add(Place::learner("eu", "b")) } else { 1 };
-        if has_new_windows {
-            lengthen_windows(&cluster, node);
-        }
+        wait_for_count(&cluster, node, "kept", "windows.payments", 1);
 
         assert_resends_count_once(&cluster, node);
-        assert_counts_over(&cluster, "1d");
+        assert_counts(&cluster, 1, 1);
     }
 }
 
 #[test]
-fn the_chargeback_of_a_retry_counts_if_its_first_decision_is_lost() {
-    let cluster = start_with_lost_records(alone());
+#[ignore = "long: it fills a journal beyond its retention"]
+fn frozen_buckets_keep_the_counts_of_expired_records_through_a_rebuild() {
+    let layout = alone()
+        .with("VERDICT_JOURNAL_SEGMENT_BYTES", "1048576")
+        .with("VERDICT_JOURNAL_RETENTION_BYTES", "4194304");
+    let cluster = start(layout);
+    let bulk = json!({ "flow": "bulk", "unit": "card", "fields": { "card": { "type": "string" },
+        "note": { "type": "string", "sensitive": true } } });
+    cluster.wait_served(cluster.put(1, "flow", "bulk", &bulk).body["revision"].as_u64().unwrap());
 
-    let retry = pay(&cluster, 1, "card");
-    assert_eq!(retry["degraded"], json!(["decided_again"]));
+    let lost = cluster.add(Place::learner("eu", "b"));
+    let first = pay(&cluster, lost, "expired");
+    let path = format!("/v1/decisions/{}", first["decision_id"].as_str().unwrap());
+    let fill = || {
+        let items = vec![json!({ "input": { "card": "c", "note": "n".repeat(3_800) } }); 50];
+        cluster.post(lost, "/v1/decisions/bulk:batch", &json!({ "items": items }));
+        cluster.get(lost, &path).status
+    };
+    eventually(fill, |status| *status != 200);
 
-    // The second outcome forwards the first one again.
-    for id in ["first", "second"] {
-        charge_back(&cluster, 1, "card", id);
-        wait_for_count(&cluster, 1, "card", "windows.frauds", 1);
+    // A start announces the frozen buckets before any further event.
+    cluster.stop(lost);
+    cluster.start_again(lost);
+    lose_records(&cluster, lost);
+
+    let joined = cluster.add(Place::learner("eu", "b"));
+    for node in [1, joined] {
+        wait_for_count(&cluster, node, "expired", "windows.payments", 1);
     }
 }
