@@ -60,7 +60,7 @@ def empty_server() -> Iterator[Connection]:
 
 
 def read_script(name: str) -> str:
-    return (ROOT / f"actors/runtime/src/windows/valkey/{name}.lua").read_text()
+    return (ROOT / f"actors/windows/src/valkey/{name}.lua").read_text()
 
 
 def documented_user(password: str) -> list[str]:

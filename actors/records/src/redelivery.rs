@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::observation::Durations;
-use verdict_actors::windows::peers::Retry;
+use verdict_actors::retries::Retry;
 use verdict_actors::{DecisionResponse, Handle};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::AskPart;

@@ -1,8 +1,8 @@
 //! Shared state of all request paths: the handles of the tree's members and the request options.
 
 use std::any::Any;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use ractor::ActorRef;
@@ -20,6 +20,7 @@ use verdict_supervision::pool::Pool;
 use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
 use verdict_time::BootInstant;
+use verdict_window_counts::WindowCounts;
 
 use crate::error::RuntimeError;
 use crate::fitness::{Fitness, FitnessLimits};
@@ -30,13 +31,12 @@ use crate::observation::Subscribers;
 use crate::placement::Placement;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
+use crate::retries::FirstDecisions;
 use crate::rollouts::shadow_queue::ShadowQueue;
 use crate::rollouts::tallies::Tallies;
 use crate::rollouts::wanted_reviews::WantedReviews;
 use crate::serving::{ServedFlow, Serving, ServingState};
 use crate::stale_check::StaleCheck;
-use crate::windows::filling::Filling;
-use crate::windows::peers::WindowPeers;
 
 /// The changed entries of the last screening, by the flow's hash and the earlier revision.
 pub(crate) type ChangesCache = parking_lot::Mutex<
@@ -99,13 +99,10 @@ pub(crate) struct SharedCore {
     pub trips: tokio::sync::watch::Sender<u64>,
     pub rules: Pool<Scratch>,
     pub inference: Inference,
-    pub running: crate::windows::running::RunningDecisions,
-    pub exact: Arc<crate::windows::exact::ExactWindows>,
+    pub windows: WindowCounts,
+    pub first_decisions: OnceLock<Arc<dyn FirstDecisions>>,
     pub tallies: Tallies,
     pub wanted_reviews: WantedReviews,
-    pub window_peers: Arc<WindowPeers>,
-    pub filling: Arc<Filling>,
-    pub valkey: Option<Arc<crate::windows::valkey::Valkey>>,
     /// Whether the cluster is a drill, which runs without its Valkey on purpose.
     pub is_drill: bool,
     pub limits: crate::limits::Limits,

@@ -21,14 +21,12 @@
 
 mod attempt;
 mod evaluation;
-mod exact;
 mod models;
 mod retry;
 mod rollout;
 mod shadow;
 mod supply;
 mod timing;
-mod valkey;
 mod windows;
 
 use std::panic::AssertUnwindSafe;
@@ -43,19 +41,17 @@ use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{BeginOptions, CompletedDecision, DecideRequest, Features, Session};
 use verdict_experiments::classes::class_field;
 use verdict_experiments::event::DecisionEvent;
-use verdict_journal::{Appended, DecisionId, RequestGuard};
+use verdict_journal::{Appended, DecisionId};
 use verdict_supervision::pool::PoolError;
 use verdict_supervision::spawn::panic_text;
+use verdict_window_counts::readings::Reading;
+use verdict_window_counts::{Causes, Reservations};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::observation::{Durations, Observation, ObservedArm};
-use crate::recording::{
-    DecisionResponse, RecordOptions, RecordOrigin, RequestTurn, UnitEvents, exposure_events,
-};
+use crate::recording::{DecisionResponse, RecordOptions, RequestTurn, UnitEvents, exposure_events};
 use crate::serving::{ServedFlow, ServingState};
-use crate::windows::causes::Causes;
-use crate::windows::readings::Reading;
 pub(crate) use models::ModelCaller;
 pub(crate) use shadow::shadow_child;
 use supply::Supplied;
@@ -245,12 +241,12 @@ impl<'a> Decision<'a> {
         }
         let id = self.core.recording.journal.next_id();
         let mut session = self.begin(id, request)?;
-        let mut origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
-        self.read_windows(id, &mut session, Some(&mut origin)).await;
+        let mut reservations = Reservations::new(guard);
+        self.read_windows(id, &mut session, Some(&mut reservations)).await;
         self.require_windows()?;
         let features = session.features();
         let decided = self.evaluate(session).await?;
-        self.respond(id, decided, features, origin).await
+        self.respond(id, decided, features, reservations).await
     }
 
     fn is_shadow(&self) -> bool {
@@ -279,7 +275,7 @@ impl<'a> Decision<'a> {
             session.draw_control_group(&secret);
         }
         crate::accuracy::supply(self.core, &mut session);
-        session.find_young_models(&|flow| self.core.filling.first_events.get(flow));
+        session.find_young_models(&|flow| self.core.windows.backfill.first_events.get(flow));
         Ok(session)
     }
 
@@ -289,27 +285,27 @@ impl<'a> Decision<'a> {
         id: DecisionId,
         mut decided: Box<CompletedDecision>,
         features: Features,
-        origin: RecordOrigin,
+        reservations: Reservations,
     ) -> Result<DecisionResponse, RuntimeError> {
         self.state.add_windows_of_readers(&mut decided);
         if decided.pending_reasons.is_some() {
             Box::pin(self.core.complete_reasons(&mut decided, self.timing.deadline)).await;
         }
-        if origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
+        if reservations.is_repeat() {
             decided.window_events.clear();
             decided.decision.degraded.push(DECIDED_AGAIN.into());
         }
-        let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
+        let is_announced = reservations.request.is_some() || !decided.window_events.is_empty();
         self.mark_inputs(&features, &mut decided);
         if self.window_causes.marks().is_inexact {
             decided.decision.degraded.push(WINDOWS_INEXACT.into());
         }
-        if let Some(guard) = &origin.request {
+        if let Some(guard) = &reservations.request {
             // A batch may carry the request as soon as its record is written.
             self.prepare_announcement(id, guard);
         }
         let started = Instant::now();
-        let appended = self.record(id, &mut decided, &features, origin, started)?;
+        let appended = self.record(id, &mut decided, &features, reservations, started)?;
         self.core.copying.end_rest().await;
         if self.served.flow.record_mode() == RecordMode::Durable {
             Box::pin(self.core.recording.journal.synced(appended)).await?;
@@ -319,7 +315,7 @@ impl<'a> Decision<'a> {
         self.durations.journal = ended - started;
         self.durations.total = ended - self.timing.received;
         if is_announced {
-            self.core.window_peers.notify_record();
+            self.core.windows.peers.notify_record();
         }
         if decided.decision.degraded.iter().any(|mark| &**mark == "windows_partial") {
             metrics::counter!("verdict_windows_partial_total").increment(1);
@@ -335,7 +331,7 @@ impl<'a> Decision<'a> {
     /// Marks numbers far from those that the models learnt from, and notes the time of a dated request.
     fn mark_inputs(&self, features: &Features, decided: &mut CompletedDecision) {
         let decision = &mut decided.decision;
-        let first_events = &self.core.filling.first_events;
+        let first_events = &self.core.windows.backfill.first_events;
         if !decision.test && decision.as_of < self.timing.received_at {
             // Dated requests give the windows a past, as an import does.
             first_events.lower(&decision.flow, decision.as_of);
@@ -350,7 +346,7 @@ impl<'a> Decision<'a> {
         id: DecisionId,
         decided: &mut CompletedDecision,
         features: &Features,
-        mut origin: RecordOrigin,
+        mut reservations: Reservations,
         started: Instant,
     ) -> Result<Appended, RuntimeError> {
         let took_us = self.timing.microseconds_until(started);
@@ -363,17 +359,17 @@ impl<'a> Decision<'a> {
             stale: self.core.is_stale_at(self.state.revision),
             served: self.served,
         };
-        let plan = self.core.filling.plan();
-        if self.core.filling.has_stopped() {
+        let plan = self.core.windows.backfill.plan();
+        if self.core.windows.backfill.has_stopped() {
             return Err(RuntimeError::Draining);
         }
-        if !origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
+        if !reservations.is_repeat() {
             plan.complete_events(&decided.record, &mut decided.window_events);
         }
         if plan.has_renamed_since(self.timing.received) {
-            origin.series.clear();
+            reservations.series.clear();
         }
-        self.core.recording.append(id, decided, origin, options)
+        self.core.recording.append(id, decided, reservations, options)
     }
 
     /// Returns the events of the exposed units. Their time is that of receipt, because a client

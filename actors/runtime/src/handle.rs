@@ -62,8 +62,7 @@ pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot}
 pub use records::units::{UnitPage, UnitRecord};
 pub use records::{events, links, reviews, samples, screening, search, unit_files};
 pub use regions::HomesOfDecisions;
-pub use windows::exact::WindowParts;
-pub(crate) use windows::filling::filling_child;
+pub(crate) use windows::backfill::backfill_child;
 pub use windows::imports::history::{HistoryImport, KnownRows, PastRequest, RowResult};
 pub use windows::imports::{
     Elsewhere, EventImport, EventMark, ImportResult, KnownEvents, PastEvent,

@@ -12,6 +12,7 @@ use verdict_journal::{
     Journal, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, JournalStatus,
     Place, files,
 };
+use verdict_window_counts::{Replica, Replicas};
 
 pub use copies::{Copies, CopyInfo, CopyOwner};
 pub use copying::{CopyState, CopyStates, Copying, Reach};
@@ -116,5 +117,22 @@ impl KeptJournals {
     /// Returns the journals that this node writes, its own first.
     pub fn owned(&self) -> Vec<Journal> {
         std::iter::once(&self.own).chain(self.inherited.read().values()).cloned().collect()
+    }
+}
+
+impl Replicas for KeptJournals {
+    fn list_replicas(&self) -> Vec<Replica> {
+        let replica = |copy: CopyInfo| Replica {
+            id: copy.id,
+            owner: copy.owner.node,
+            end: copy.end,
+            is_complete: copy.is_complete,
+            is_orphan: copy.is_orphan,
+        };
+        self.copies.list().into_iter().map(replica).collect()
+    }
+
+    fn open_replica(&self, id: JournalId) -> Option<Journal> {
+        self.find(id).ok()
     }
 }

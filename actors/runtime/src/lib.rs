@@ -25,7 +25,6 @@ pub mod journals;
 pub mod labels;
 pub mod learning;
 pub mod limits;
-mod migrations;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;
@@ -34,13 +33,13 @@ pub mod placement;
 pub mod publisher;
 pub mod readiness;
 mod recording;
+pub mod retries;
 pub mod rollouts;
 mod runtime;
 pub mod serving;
 mod sources;
 mod stale_check;
 pub mod suites;
-pub mod windows;
 
 pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
@@ -52,8 +51,8 @@ pub use handle::{
     NewOutcomeInput, NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, ParsedRequest,
     PastEvent, PastRequest, PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions,
     ReplayReport, Rollback, Rollouts, RowError, RowResult, RuntimeStatus, SENTINELS_ALERT,
-    Snapshot, VALKEY_ALERT, WindowParts, Windows, YOUNG_WINDOWS_ALERT, apply_offline, job_access,
-    search, too_many_outcomes,
+    Snapshot, VALKEY_ALERT, Windows, YOUNG_WINDOWS_ALERT, apply_offline, job_access, search,
+    too_many_outcomes,
 };
 pub use handle::{
     NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening, unit_files,
@@ -62,8 +61,8 @@ pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use rollouts::copy_progress::CopyProgress;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
-pub use windows::filling::replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
-pub use windows::filling::{LostEvents, OpenHandover};
+pub use verdict_window_counts::WindowParts;
+pub use verdict_window_counts::backfill::{LostEvents, OpenHandover};
 
 #[cfg(test)]
 mod tests;

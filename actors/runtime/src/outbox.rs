@@ -22,10 +22,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::JournalError;
+use verdict_window_counts::peers::{OutcomeNames, WindowPeers};
 use verdict_windows::Origin;
 
 use crate::outcome_input::NewOutcomeInput;
-use crate::windows::peers::{OutcomeNames, WindowPeers};
 use file::{OutboxFile, Row};
 
 /// An entry for another node.

@@ -36,13 +36,13 @@ use verdict_rules::RuleLimits;
 use verdict_supervision::spawn::{self, TaskError, catch_panic};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 use verdict_time::CalendarInstant;
+use verdict_window_counts::backfill::Backfill;
+use verdict_window_counts::exact::ExactWindows;
 
 pub(crate) use self::retired::retired_models;
 use crate::readiness::Staging;
 use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
-use crate::windows::exact::ExactWindows;
-use crate::windows::filling::Filling;
 
 /// Interval between garbage collections of the blob store.
 const GARBAGE_INTERVAL: Duration = Duration::from_secs(300);
@@ -68,8 +68,8 @@ pub struct Publisher {
     pub blobs: BlobStore,
     /// Models that are loaded for future changes.
     pub staging: Staging,
-    /// The filling of new windows.
-    pub(crate) filling: Arc<Filling>,
+    /// The backfill of new windows.
+    pub(crate) backfill: Arc<Backfill>,
     /// The homes of exact windows.
     pub(crate) exact: Arc<ExactWindows>,
     /// The journal, which stores each flow before it is served.
@@ -260,16 +260,16 @@ impl Publisher {
         }
         retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
-        if self.filling.prepare(&state) {
+        if self.backfill.prepare(&state) {
             // The node is ready while it waits.
             self.serving.set_status(PublisherStatus { faults: Vec::new(), ..status.clone() });
             let waiting = Instant::now();
-            self.filling.wait_for_members(&state, &before, || {
+            self.backfill.wait_for_members(&state, &before, || {
                 let newest = Arc::clone(&self.catalogue.borrow());
                 is_urgent(&newest, before.revision, waiting.elapsed())
             });
         }
-        self.filling.observe(&state);
+        self.backfill.observe(&state);
         // A change of flags alone stores nothing and has no findings.
         if !Arc::ptr_eq(&state.flows, &before.flows) {
             self.activate_exact_windows(&state, &before, &status);

@@ -3,50 +3,26 @@
 mod events;
 mod response;
 
-use std::sync::Arc;
-
-use smallvec::SmallVec;
 use verdict_compiler::{ServedFlow, ServingState};
-use verdict_config::Value;
 use verdict_consensus::ContentHash;
-use verdict_decisions::{
-    CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, Session, WindowEvent, WindowQuery,
-};
+use verdict_decisions::{CompletedDecision, DecisionRecord, OpenRecord};
 use verdict_experiments::event::Event;
 use verdict_journal::flows::NewFlow;
 use verdict_journal::{
-    AppendOptions, Appended, DecisionId, EventReservation, Journal, JournalError, KeyWindows,
-    NewRecord, NewWindowEvent, RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
+    AppendOptions, Appended, DecisionId, Journal, JournalError, NewRecord, RecordReadError,
+    RequestGuard, Reservation, Sensitive, StoredRecord,
 };
-use verdict_rules::WindowRead;
-use verdict_windows::Query;
-use verdict_windows::valkey::Key;
+use verdict_window_counts::Reservations;
 
 pub(crate) use events::{UnitEvents, exposure_events};
 pub use response::DecisionResponse;
 
 use crate::error::RuntimeError;
-use crate::windows::running::{NodeReservation, ReadStep};
 
 /// The decision path's access to the journal. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Recording {
     pub journal: Journal,
-}
-
-/// Series that a request read, each with its window.
-pub(crate) type ReadSeries = Vec<(Arc<WindowRead>, SeriesId)>;
-
-/// Values of a session's windows.
-pub(crate) struct ReadWindows {
-    /// In the order of the session's queries.
-    pub values: Vec<Option<Value>>,
-    pub series: ReadSeries,
-    /// Whether every value counts all requests of its window. A series keeps only the window that ends
-    /// with its newest request, so a window in the past may be incomplete.
-    pub complete: bool,
-    /// Whether an eviction may be the cause of that.
-    pub may_be_evicted: bool,
 }
 
 /// Data that the node adds to a decision before it is written.
@@ -62,74 +38,12 @@ pub(crate) struct RecordOptions<'a> {
     pub unit_events: &'a [Event],
 }
 
-/// Origin of a record.
-#[derive(Default)]
-pub(crate) struct RecordOrigin {
-    /// Reservation of the request's id, if it has one.
-    pub request: Option<RequestGuard>,
-    /// Series that were read for the request.
-    pub series: ReadSeries,
-    /// Its events that other decisions of this node already count.
-    pub on_node: Option<NodeReservation>,
-    /// Tickets of the request's exact windows.
-    pub tickets: Option<crate::windows::exact::Tickets>,
-    /// Its reservations in Valkey.
-    pub reserved: Option<crate::windows::reserved::Reserved>,
-}
-
 /// Result of waiting for a request id.
 pub(crate) enum RequestTurn {
     /// This request decides. The guard goes into its record.
     Reserved(RequestGuard),
     /// The request was decided before.
     Decided(Box<DecisionResponse>),
-}
-
-/// Series of the keys of one request. It computes one hash for each key.
-struct RequestKeys<'a> {
-    journal: &'a Journal,
-    flow: &'a CompiledFlow,
-    keys: SmallVec<[KeySeries<'a>; 2]>,
-}
-
-struct KeySeries<'a> {
-    key_field: u32,
-    key: &'a Value,
-    /// In the order of the flow's windows.
-    series: Arc<[SeriesId]>,
-    /// Position of the key's next query.
-    next: usize,
-}
-
-impl<'a> RequestKeys<'a> {
-    /// Returns the series of the next query. Queries come in the order of the flow's windows, and
-    /// those of a key are complete.
-    fn next_series(&mut self, query: &'a WindowQuery) -> SeriesId {
-        let key_field = query.read.key_group();
-        let windows = KeyWindows {
-            flow: self.flow.name(),
-            flow_hash: self.flow.content_hash(),
-            windows: self.flow.windows(),
-            key_field,
-        };
-
-        let known = self.keys.iter().position(|key| key.key_field == key_field);
-        let position = known.unwrap_or_else(|| {
-            let series = self.journal.series_of_key(windows, &query.key);
-            self.keys.push(KeySeries { key_field, key: &query.key, series, next: 0 });
-            self.keys.len() - 1
-        });
-
-        let key = &mut self.keys[position];
-        // Windows over the money of two flows may differ in the currency that their keys hold.
-        if *key.key != query.key {
-            key.key = &query.key;
-            key.series = self.journal.series_of_key(windows, &query.key);
-        }
-        key.next += 1;
-        let series = key.series.get(key.next - 1).copied();
-        series.unwrap_or_else(|| self.journal.series(self.flow.name(), &query.read, &query.key))
-    }
 }
 
 impl Recording {
@@ -194,56 +108,16 @@ impl Recording {
         })
     }
 
-    /// Returns the series of a session's windows.
-    pub(crate) fn series_of_session(&self, session: &Session) -> ReadSeries {
-        let mut keys =
-            RequestKeys { journal: &self.journal, flow: session.flow(), keys: SmallVec::new() };
-        session
-            .window_queries()
-            .iter()
-            .map(|query| (Arc::clone(&query.read), keys.next_series(query)))
-            .collect()
-    }
-
-    /// Returns the values of a session's windows in their series.
-    pub(crate) fn read_windows(
-        &self,
-        session: &Session,
-        series: ReadSeries,
-        step: &ReadStep<'_>,
-    ) -> ReadWindows {
-        let (mut complete, mut may_be_evicted) = (true, false);
-        let read = |(window, (read, series)): (&WindowQuery, &(Arc<WindowRead>, SeriesId))| {
-            let query = Query::of(series.name(), read, session.as_of())?;
-            let reading = step.read(&self.journal, query, session.counting(window));
-            complete &= reading.complete;
-            may_be_evicted |= !reading.complete && self.journal.windows().may_be_evicted(query);
-            reading.value.ok()
-        };
-        let values = session.window_queries().iter().zip(&series).map(read).collect();
-        ReadWindows { values, series, complete, may_be_evicted }
-    }
-
-    /// Returns the series of an event. Most series were already read for the same request.
-    pub(crate) fn series_of(&self, flow: &str, event: &WindowEvent, read: &ReadSeries) -> SeriesId {
-        let known = read.iter().find(|(read, _)| Arc::ptr_eq(read, &event.read));
-        match known.filter(|_| event.read.adds_to_read_series()) {
-            Some((_, series)) => *series,
-            None => self.journal.series(flow, &event.read, &event.key),
-        }
-    }
-
     /// Seals and writes a decision's record, and counts its window events once. The record then
     /// survives a crash of the process.
     pub(crate) fn append(
         &self,
         id: DecisionId,
         decided: &mut CompletedDecision,
-        origin: RecordOrigin,
+        reservations: Reservations,
         options: RecordOptions<'_>,
     ) -> Result<Appended, RuntimeError> {
         let RecordOptions { took_us, stale, served, unit_events } = options;
-        let RecordOrigin { request, series, on_node, tickets, reserved } = origin;
         let lease = served.lease.get();
         decided.seal_record(took_us, stale).map_err(record_error)?;
         let open = match lease {
@@ -252,18 +126,7 @@ impl Recording {
         };
         let open = open.map_err(record_error)?;
         let sensitive = decided.record.encode_sensitive().map_err(record_error)?;
-        let flow = &decided.record.open.flow;
-        let marks = tickets.as_ref().map(crate::windows::exact::Tickets::marks).unwrap_or_default();
-        let events: Vec<NewWindowEvent<'_>> = decided
-            .window_events
-            .iter()
-            .map(|event| {
-                let series = self.series_of(flow, event, &series);
-                let mark = marks.iter().find(|(marked, _)| *marked == series.name());
-                let (value, settled) = (event.value.as_ref(), mark.map(|(_, mark)| mark));
-                NewWindowEvent { read: &event.read, series, value, at: event.at, settled }
-            })
-            .collect();
+
         let record = &decided.record.open;
         let record = NewRecord {
             id,
@@ -272,24 +135,17 @@ impl Recording {
             outcome: record.outcome,
             reasons: &record.reasons,
             test: record.test,
-            request,
+            request: None,
             unit: decided.unit.as_deref(),
             open: &open,
             sensitive: sensitive.as_deref(),
-            window_events: &events,
+            window_events: &[],
         };
-        let reservation = on_node.as_ref().map(|on_node| on_node as &dyn EventReservation);
-        let options = AppendOptions { unit_events, window_ids: &served.window_ids, reservation };
-        let appended = self.journal.append_with(record, options)?;
-        if let Some(on_node) = on_node {
-            on_node.forget();
-        }
-        if let Some(mut reserved) = reserved {
-            reserved.keys.retain(|key| events.iter().all(|it| Key::of(it.series.name()) != *key));
-        }
-        if let Some(tickets) = tickets {
-            tickets.settle(|series| events.iter().any(|event| event.series.name() == series));
-        }
+        let options =
+            AppendOptions { unit_events, window_ids: &served.window_ids, reservation: None };
+        let appended =
+            reservations.count(&self.journal, record, &decided.window_events, options)?;
+
         if let Some(lease) = lease {
             self.journal.retain_flow(lease);
         }
@@ -321,20 +177,11 @@ impl Recording {
         if stored.is_exposure() {
             return Err(RuntimeError::DecisionNotFound(stored.id.to_string()));
         }
-        let sensitive = match &stored.sensitive {
-            Sensitive::Plain(bytes) => Some(bytes.as_slice()),
-            Sensitive::None | Sensitive::Erased => None,
-        };
-        let open = self.decode_open(&stored.open)?;
-        DecisionRecord::with_sensitive(open, sensitive).map_err(record_error)
+        Ok(self.journal.decode_decision(stored)?)
     }
 
     pub(crate) fn decode_open(&self, bytes: &[u8]) -> Result<OpenRecord, RuntimeError> {
-        let Some(flow) = OpenRecord::stored_flow(bytes) else {
-            return OpenRecord::decode(bytes).map_err(record_error);
-        };
-        let template = self.journal.flows().template(ContentHash(flow))?;
-        OpenRecord::decode_compact(bytes, &template).map_err(record_error)
+        Ok(self.journal.decode_open_part(bytes)?)
     }
 
     /// Stores the flows of a state that the journal does not have yet. Blocking.
@@ -391,6 +238,15 @@ impl From<JournalError> for RuntimeError {
             JournalError::Overloaded => Self::Overloaded("the journal's disk"),
             JournalError::Closed => Self::Draining,
             _ => Self::Journal { code, detail: error.to_string(), retryable },
+        }
+    }
+}
+
+impl From<RecordReadError> for RuntimeError {
+    fn from(error: RecordReadError) -> Self {
+        match error {
+            RecordReadError::Journal(error) => error.into(),
+            RecordReadError::Record(error) => record_error(error),
         }
     }
 }

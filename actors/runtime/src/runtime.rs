@@ -20,11 +20,13 @@ use verdict_supervision::pool::{Pool, PoolOptions};
 use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{Supervisor, TreeEntry};
 use verdict_time::BootInstant;
+use verdict_window_counts::backfill::Backfill;
+use verdict_window_counts::{Valkey, WindowCounts};
 
 use crate::core::{CoreOptions, RuntimeCore, SharedCore};
 use crate::error::StartError;
 use crate::fitness::{Fitness, FitnessLimits};
-use crate::handle::{Handle, apply_policy, filling_child, retention_child};
+use crate::handle::{Handle, apply_policy, backfill_child, retention_child};
 use crate::journals::{Copying, KeptJournals};
 use crate::monitoring::counts::Monitoring;
 use crate::monitoring::metrics_reporter::MetricsReporter;
@@ -35,9 +37,6 @@ use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
 use crate::serving::Serving;
 use crate::stale_check::StaleCheck;
-use crate::windows::exact::ExactWindows;
-use crate::windows::filling::Filling;
-use crate::windows::peers::WindowPeers;
 
 /// Maximum cached states that were rebuilt for replay.
 const REBUILT_STATES_MAX: u64 = 4;
@@ -216,7 +215,7 @@ impl Runtime {
     #[must_use]
     pub fn check_settings(settings: &verdict_config::settings::Settings) -> verdict_config::Faults {
         let of_sources = crate::sources::Sources::new(&settings.sources).err();
-        let of_valkey = crate::windows::valkey::Valkey::check_settings(&settings.windows).err();
+        let of_valkey = Valkey::check_settings(&settings.windows).err();
         of_sources.into_iter().chain(of_valkey).collect()
     }
 
@@ -236,24 +235,27 @@ impl Runtime {
                 ));
             }
         };
-        let Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor } =
+        let Prepared { options, journals, recovery, blobs, inference, serving, backfill, monitor } =
             prepared;
         let sources = crate::sources::Sources::new(&options.sources);
         let sources = sources.map_err(|fault| StartError::Setting(Box::new(fault)))?;
         let journal = journals.own.clone();
         let journals = Arc::new(journals);
-        let valkey =
-            crate::windows::valkey::Valkey::new(Arc::clone(&journals), Arc::clone(&filling));
-        let valkey = valkey.map_err(|fault| StartError::Setting(Box::new(fault)))?;
+        let is_alone = options.log.members().members.len() <= 1;
+        let windows = WindowCounts::new(
+            options.node_id.into(),
+            is_alone,
+            Arc::clone(&backfill),
+            Arc::clone(&journals) as _,
+            spawner.clone(),
+        );
+        let windows = windows.map_err(|fault| StartError::Setting(Box::new(fault)))?;
+        let valkey = windows.valkey.clone();
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),
             jobs_max: options.rules_queue_max.max(1),
         });
-        let is_alone = options.log.members().members.len() <= 1;
-        let exact =
-            ExactWindows::new(options.node_id.into(), is_alone, &options.windows, spawner.clone());
-        let exact = Arc::new(exact);
         let staging = Staging::default();
         let publisher = Publisher {
             staging: staging.clone(),
@@ -261,8 +263,8 @@ impl Runtime {
             serving: serving.clone(),
             inference: inference.clone(),
             blobs: blobs.clone(),
-            filling: Arc::clone(&filling),
-            exact: Arc::clone(&exact),
+            backfill: Arc::clone(&backfill),
+            exact: Arc::clone(&windows.exact),
             recording: Recording { journal: journal.clone() },
             node_id: options.node_id.into(),
             region: options.region.clone().unwrap_or_default(),
@@ -291,14 +293,13 @@ impl Runtime {
         let shared = SharedCore {
             sources,
             changed_entries: Default::default(),
-            valkey: valkey.clone(),
             is_drill: options.is_drill,
             limits: Default::default(),
             journals,
             copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),
-            running: Default::default(),
-            exact,
+            windows,
+            first_decisions: Default::default(),
             options: CoreOptions {
                 node_id: options.node_id,
                 region: options.region,
@@ -321,8 +322,6 @@ impl Runtime {
             serving,
             rules,
             inference,
-            window_peers: Arc::clone(&filling.peers),
-            filling: Arc::clone(&filling),
             log: options.log,
             blobs,
             gate: Gate::default(),
@@ -347,13 +346,13 @@ impl Runtime {
         // A slow model in shadow leaves half of the cores to the champion.
         let workers = (workers_or_cores(options.inference.small.threads) / 2).max(1);
         let shadow = crate::decide::shadow_child(&core, workers);
-        let (filler, retention) = (filling_child(&core), retention_child(&core));
+        let (filler, retention) = (backfill_child(&core), retention_child(&core));
         let handle = Handle::new(core);
         // The supervisor retries a start that fails.
         drop(handle.supervise(shadow).await);
         drop(handle.supervise(filler).await);
         drop(handle.supervise(retention).await);
-        filling.wait_for_own_parts().await;
+        backfill.wait_for_own_parts().await;
         if let Some(valkey) = valkey {
             valkey.wait_for_start().await;
         }
@@ -375,7 +374,7 @@ struct Prepared {
     blobs: BlobStore,
     inference: Inference,
     serving: Serving,
-    filling: Arc<Filling>,
+    backfill: Arc<Backfill>,
     monitor: Arc<Monitor>,
 }
 
@@ -407,13 +406,12 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         &options.compiled,
     )
     .map_err(StartError::Catalogue)?;
-    let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows.clone()));
     let inherited = journals.owned().split_off(1);
-    let filling = Arc::new(Filling::open(
+    let backfill = Arc::new(Backfill::open(
         journal.clone(),
         inherited,
         &recovery,
-        window_peers,
+        options.windows.clone(),
         &serving.state(),
     ));
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());
@@ -424,7 +422,7 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         log: Arc::clone(&options.log),
     };
     let monitor = Monitor::open(&options.data_dir.join("monitoring"), &options.monitoring, sources);
-    Ok(Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor })
+    Ok(Prepared { options, journals, recovery, blobs, inference, serving, backfill, monitor })
 }
 
 fn open_journals(options: &RuntimeOptions) -> Result<(KeptJournals, JournalRecovery), StartError> {

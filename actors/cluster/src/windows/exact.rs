@@ -7,9 +7,9 @@ use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use verdict_actors::Handle;
-use verdict_actors::windows::exact::{ExactValues, ExactWindows, HomeTransport, Reservation};
 use verdict_config::Code;
 use verdict_consensus::{Log, PeerChannel};
+use verdict_window_counts::exact::{ExactValues, ExactWindows, HomeTransport, Reservation};
 use verdict_windows::Ticket;
 use verdict_windows::exact::{Claim, ClaimResponse, Presence};
 

@@ -25,11 +25,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
-use verdict_actors::windows::peers::OutcomeNames;
-use verdict_actors::windows::readings::BatchReadings;
-use verdict_actors::{Handle, ReplicaPage};
+use verdict_actors::Handle;
 use verdict_consensus::{Log, PeerChannel};
 use verdict_supervision::spawn;
+use verdict_window_counts::backfill::ReplicaPage;
+use verdict_window_counts::peers::OutcomeNames;
+use verdict_window_counts::readings::BatchReadings;
 use verdict_windows::Origin;
 
 use crate::topic::{Incoming, Senders, Topic};

@@ -5,52 +5,16 @@
 //! did. A retry that overtakes the batch is decided twice, and the journal takes the later event out
 //! of the windows. The heir of a journal announces its requests, and responds for it.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use verdict_config::definition::RecordMode;
-use verdict_config::{TimestampMs, Value};
-use verdict_decisions::record::StoredValue;
-use verdict_decisions::{Session, WindowEvent, WindowQuery};
 use verdict_journal::{DecisionId, RequestGuard};
-use verdict_rules::{Scratch, WindowFunction};
-use verdict_windows::{Origin, Query, WindowStore};
 
 use super::Decision;
-use super::windows::Read;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::recording::{DecisionResponse, ReadWindows, Recording, RequestTurn};
-use crate::windows::causes::Cause;
-use crate::windows::peers::{FirstResponse, Retry};
-use crate::windows::readings::Reading;
-
-/// An earlier attempt of a request, whose events the windows may have.
-pub(super) struct FirstAttempt<'a> {
-    store: &'a WindowStore,
-    origin: Origin,
-    /// The time of its events.
-    at: TimestampMs,
-    readings: Vec<Reading>,
-}
-
-impl FirstAttempt<'_> {
-    /// Returns the value that it has read in a window, if this node still has that.
-    pub fn reading(&self, series: u128, function: WindowFunction) -> Option<&Option<StoredValue>> {
-        self.readings.iter().find(|it| it.is_of(series, function)).map(|it| &it.value)
-    }
-
-    /// Returns the value of a window without its event, for lack of a reading.
-    pub fn subtract(&self, query: Query, value: Option<&Value>) -> Option<Value> {
-        self.store.read_without(query, self.origin, self.at, value).value.ok()
-    }
-}
-
-/// Returns whether a bucket can forget one event of a function.
-const fn can_subtract(function: WindowFunction) -> bool {
-    use WindowFunction::{Count, Mean, Stddev, Sum};
-    matches!(function, Count | Sum | Mean | Stddev)
-}
+use crate::recording::{DecisionResponse, Recording, RequestTurn};
+use crate::retries::{FirstResponse, Retry};
 
 impl RuntimeCore {
     /// Returns the response to a request that an inherited journal has.
@@ -69,83 +33,17 @@ impl RuntimeCore {
         }
         Ok(None)
     }
-
-    /// Returns the earlier attempt of a request, with `as_of` if the client has chosen the time. Call
-    /// it after the read of the windows: a request is known no later than its events.
-    pub(super) fn first_attempt(
-        &self,
-        shared_request: u128,
-        as_of: Option<TimestampMs>,
-    ) -> Option<FirstAttempt<'_>> {
-        let (store, now) = (self.recording.journal.windows(), verdict_supervision::clock::now());
-        let (origin, decision) = store.first_attempt(shared_request, now)?;
-        let id = DecisionId(decision);
-        let (_, readings) = self.window_peers.readings.of_decision(id).unwrap_or_default();
-        Some(FirstAttempt { store, origin, at: as_of.unwrap_or(id.at()), readings })
-    }
 }
 
 impl Decision<'_> {
-    /// Gives a retry the window values of its first attempt, and notes the values for later retries.
-    pub(super) fn leave_out_first_attempt(
-        &mut self,
-        session: &Session,
-        found: &mut ReadWindows,
-        read: &mut Read,
-    ) {
-        let Some(request) = self.shared_request else { return };
-        let chosen = Some(session.as_of()).filter(|as_of| *as_of != self.timing.received_at);
-        if let Some(first) = self.core.first_attempt(request, chosen) {
-            let is_left_out = self.replace_values(&first, session, found);
-            read.causes.add_if(Cause::Retry, !is_left_out);
-            read.has_first_values = true;
-        }
-        let windows = found.series.iter().zip(&found.values);
-        self.readings = windows
-            .map(|((read, series), value)| {
-                Reading::new(series.name(), read.function, value.as_ref())
-            })
-            .collect();
-    }
-
-    /// Returns whether the values certainly lack the first attempt.
-    fn replace_values(
-        &self,
-        first: &FirstAttempt<'_>,
-        session: &Session,
-        found: &mut ReadWindows,
-    ) -> bool {
-        let mut is_left_out = true;
-        let journal = &self.core.recording.journal;
-        // A retry has the same body, and so the same events.
-        let events = session.window_events(None, &mut Scratch::new());
-        let windows = session.window_queries().iter().zip(&found.series).zip(&mut found.values);
-        for ((WindowQuery { read, key, .. }, (_, series)), value) in windows {
-            if let Some(reading) = first.reading(series.name(), read.function) {
-                *value = reading.as_ref().map(Value::from);
-                continue;
-            }
-            // The outcome of the first attempt is unknown, and so is the event that it has added.
-            is_left_out &= can_subtract(read.function) && !session.flow().counts_outcomes(read);
-            let is_in_series = |it: &&WindowEvent| Arc::ptr_eq(&it.read, read) && it.key == *key;
-            if let Some(event) = events.iter().find(is_in_series)
-                && let Some(query) = Query::of(series.name(), read, session.as_of())
-            {
-                let added = event.value.as_ref().and_then(|it| journal.window_value(read, it));
-                *value = first.subtract(query, added.as_ref());
-            }
-        }
-        is_left_out
-    }
-
     /// Prepares what batches will announce of a decision.
     pub(super) fn prepare_announcement(&self, id: DecisionId, guard: &RequestGuard) {
         let Some(request) = self.shared_request else { return };
         if guard.is_replacement() {
             self.core.recording.journal.windows().forget_first_decision(request);
         }
-        if !self.core.window_peers.is_alone() {
-            self.core.window_peers.readings.add_own(id, self.shared_body(), &self.readings);
+        if !self.core.windows.peers.is_alone() {
+            self.core.windows.peers.readings.add_own(id, self.shared_body(), &self.readings);
         }
     }
 
@@ -156,12 +54,12 @@ impl Decision<'_> {
         request_id: &str,
         body_sha256: [u8; 32],
     ) -> Result<RequestTurn, RuntimeError> {
-        let (peers, flow) = (&self.core.window_peers, &self.served.flow);
+        let (peers, flow) = (&self.core.windows.peers, &self.served.flow);
         let (store, now) =
             (self.core.recording.journal.windows(), verdict_supervision::clock::now());
         let first = self.shared_request.and_then(|request| store.first_decision(request, now));
         let first = first.filter(|first| !first.is_inherited());
-        let first = first.and_then(|first| Some((first, peers.first_decisions()?)));
+        let first = first.and_then(|first| Some((first, self.core.first_decisions.get()?)));
 
         if first.as_ref().is_none_or(|(first, _)| !peers.is_member(first.origin))
             && let Some(response) =

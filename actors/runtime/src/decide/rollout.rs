@@ -24,14 +24,14 @@ use verdict_decisions::decision::{CHALLENGER_PREFIX, Exposure, ExposureKind};
 use verdict_decisions::{DecideRequest, Features, Session};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{DecisionId, RequestGuard, RolloutSample, SampleMarks};
+use verdict_window_counts::{Causes, Reservations};
 
 use super::Decision;
 use super::attempt::{Attempt, PendingSample, result_of};
 use crate::error::RuntimeError;
 use crate::observation::ObservedArm;
-use crate::recording::{DecisionResponse, RecordOrigin};
+use crate::recording::DecisionResponse;
 use crate::rollouts::shadow_queue::ShadowRun;
-use crate::windows::causes::Causes;
 
 type DecisionResult = Result<DecisionResponse, RuntimeError>;
 
@@ -41,7 +41,7 @@ struct RolloutRequest<'a> {
     own: Decision<'a>,
     rollout: &'a Arc<ServedRollout>,
     id: DecisionId,
-    origin: RecordOrigin,
+    reservations: Reservations,
     exposure: Option<Exposure>,
     /// The sample without results; `None` for a test.
     sample: Option<RolloutSample>,
@@ -55,8 +55,8 @@ pub(super) async fn decide<'a>(
     guard: Option<RequestGuard>,
 ) -> DecisionResult {
     let id = own.core.recording.journal.next_id();
-    let origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
-    let mut this = RolloutRequest { own, rollout, id, origin, exposure: None, sample: None };
+    let reservations = Reservations::new(guard);
+    let mut this = RolloutRequest { own, rollout, id, reservations, exposure: None, sample: None };
     match (this.assign(&request), rollout.splits()) {
         (RolloutArm::Canary, true) => this.decide_canary(request).await,
         (RolloutArm::Control, true) if this.compares_in_control() => {
@@ -193,9 +193,10 @@ impl<'a> RolloutRequest<'a> {
         let (core, counts) = (self.own.core, !request.test);
         let mut pending = self.begin_sample(RolloutArm::Canary);
         challenger.timing.deadline = self.half_time();
-        let origin = Some(&mut self.origin);
+        let reservations = Some(&mut self.reservations);
         let session =
-            begin(&mut challenger, self.id, request.clone(), self.exposure.clone(), origin).await;
+            begin(&mut challenger, self.id, request.clone(), self.exposure.clone(), reservations)
+                .await;
         let first_read = session.as_ref().ok().map(Session::features);
         let first = challenger.attempt(session).await;
         pending.set_result(&first);
@@ -207,8 +208,8 @@ impl<'a> RolloutRequest<'a> {
             let (mut decided, features) = first.decided?;
             challenger.served.add_windows_of(self.own.served, &mut decided);
             challenger.timing = self.own.timing;
-            let origin = std::mem::take(&mut self.origin);
-            return challenger.respond(self.id, decided, features, origin).await;
+            let reservations = std::mem::take(&mut self.reservations);
+            return challenger.respond(self.id, decided, features, reservations).await;
         }
         let second = self.attempt_again(request, first_read, challenger.window_causes).await;
         pending.sample.take_if(|_| second.is_rejected());
@@ -254,8 +255,8 @@ impl<'a> RolloutRequest<'a> {
         other.timing.requires_windows = false;
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None, None).await.ok();
-        let origin = Some(&mut self.origin);
-        let own = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+        let reservations = Some(&mut self.reservations);
+        let own = begin(&mut self.own, self.id, request, self.exposure.clone(), reservations).await;
         self.own.require_windows()?;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
             session.share_windows(&own.features());
@@ -319,8 +320,9 @@ impl<'a> RolloutRequest<'a> {
     }
 
     async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
-        let origin = Some(&mut self.origin);
-        let session = begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+        let reservations = Some(&mut self.reservations);
+        let session =
+            begin(&mut self.own, self.id, request, self.exposure.clone(), reservations).await;
         self.own.attempt(session).await
     }
 
@@ -332,9 +334,9 @@ impl<'a> RolloutRequest<'a> {
         first_read: Option<Features>,
         first_causes: Causes,
     ) -> Attempt {
-        let origin = Some(&mut self.origin);
+        let reservations = Some(&mut self.reservations);
         let mut session =
-            begin(&mut self.own, self.id, request, self.exposure.clone(), origin).await;
+            begin(&mut self.own, self.id, request, self.exposure.clone(), reservations).await;
 
         if let (Ok(session), Some(first_read)) = (&mut session, first_read)
             && self.own.window_causes == first_causes
@@ -358,7 +360,7 @@ impl<'a> RolloutRequest<'a> {
             let mark = format!("{CHALLENGER_PREFIX}{}:{}", fallback.as_str(), self.rollout.key);
             decided.decision.degraded.push(mark.into());
         }
-        self.own.respond(self.id, decided, features, std::mem::take(&mut self.origin)).await
+        self.own.respond(self.id, decided, features, std::mem::take(&mut self.reservations)).await
     }
 }
 
@@ -368,14 +370,14 @@ async fn begin(
     id: DecisionId,
     request: DecideRequest,
     exposure: Option<Exposure>,
-    origin: Option<&mut RecordOrigin>,
+    reservations: Option<&mut Reservations>,
 ) -> Result<Session, RuntimeError> {
     let mut session = decision.begin(id, request)?;
     if let Some(exposure) = exposure {
         session.expose(exposure);
     }
 
-    decision.read_windows(id, &mut session, origin).await;
+    decision.read_windows(id, &mut session, reservations).await;
     decision.require_windows()?;
     Ok(session)
 }

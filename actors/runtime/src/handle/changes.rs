@@ -466,8 +466,11 @@ fn young_windows(
         let is_unchanged =
             serving.flows.get(name).is_some_and(|before| Arc::ptr_eq(before, served));
         let Ok(object) = ObjectName::new(ObjectKind::Flow, name.as_str()) else { continue };
-        let young =
-            if is_unchanged { Vec::new() } else { core.filling.findings(&served.flow, serving) };
+        let young = if is_unchanged {
+            Vec::new()
+        } else {
+            core.windows.backfill.findings(&served.flow, serving)
+        };
         for message in young {
             let object = ObjectId { kind: ObjectKind::Flow, name: object.clone() };
             findings.push(ObjectFinding::new(object, "windows_partial", "rules".into(), message));

@@ -48,7 +48,7 @@ pub(super) fn measure(core: &RuntimeCore) {
         store.requests_since(TimestampMs(now.0 - RETRY_MS)),
         usage.options.requests_max,
     );
-    if let Some((used, max)) = core.valkey.as_ref().and_then(|valkey| valkey.memory()) {
+    if let Some((used, max)) = core.windows.valkey.as_ref().and_then(|valkey| valkey.memory()) {
         core.limits.record(Limit::VALKEY_BYTES, used, max);
     }
     record(Limit::ERASURES, core.journals.own.erased_units(), verdict_journal::TOMBSTONES_MAX);
@@ -85,13 +85,13 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
     let state = core.serving.state();
     let served = state.flows.values().filter(|it| core.check_serves(&state, it).is_ok());
     let mut flows = served.map(|it| it.flow.definition()).filter(|flow| flow.uses_valkey());
-    let Some(valkey) = &core.valkey else {
+    let Some(valkey) = &core.windows.valkey else {
         return Some(format!(
             "flow {} has its windows in Valkey, but this node lacks the setting windows.valkey",
             flows.next()?.flow
         ));
     };
-    let peers = &core.window_peers;
+    let peers = &core.windows.peers;
     let roster = peers.roster();
     // A member that is down has its own alert.
     let is_absent = |node| {
@@ -113,9 +113,9 @@ fn valkey_trouble(core: &RuntimeCore) -> Option<String> {
 
 /// Returns a warning for each absent member that makes windows in Valkey partial. Its absence has its own alert.
 pub(super) fn awaited_members(core: &RuntimeCore) -> Vec<String> {
-    let Some(valkey) = &core.valkey else { return Vec::new() };
+    let Some(valkey) = &core.windows.valkey else { return Vec::new() };
     let state = core.serving.state();
-    let roster = core.window_peers.roster();
+    let roster = core.windows.peers.roster();
 
     let mut warnings = Vec::new();
     for peer in roster.iter().filter(|peer| valkey.waits_for(peer)) {
@@ -140,7 +140,7 @@ fn young_windows(core: &RuntimeCore) -> Vec<(String, String)> {
     let state = core.serving.state();
     let served = state.flows.values().filter(|served| core.check_serves(&state, served).is_ok());
     let young = served.filter_map(|served| {
-        let text = core.filling.first_events.describe_young(&state, &served.flow)?;
+        let text = core.windows.backfill.first_events.describe_young(&state, &served.flow)?;
         Some((format!("{YOUNG_WINDOWS_ALERT}/{}", served.flow.name()), text))
     });
     young.collect()
@@ -155,7 +155,7 @@ pub(super) fn troubles(core: &RuntimeCore) -> Vec<(String, String)> {
         )
     };
     let near = core.limits.list().into_iter().filter(LimitUse::is_near).map(describe);
-    let sentinels = core.valkey.as_ref().and_then(|valkey| valkey.describe_sentinels());
+    let sentinels = core.windows.valkey.as_ref().and_then(|valkey| valkey.describe_sentinels());
     let others = [
         (EVICTION_ALERT, evictions(core)),
         (VALKEY_ALERT, valkey_trouble(core)),

@@ -220,14 +220,14 @@ impl<'a> Health<'a> {
         self,
         flow: &verdict_decisions::CompiledFlow,
     ) -> Vec<(String, verdict_config::TimestampMs)> {
-        self.core.filling.first_events.young_models(&self.handle.serving(), flow)
+        self.core.windows.backfill.first_events.young_models(&self.handle.serving(), flow)
     }
 
     /// Returns the complete status of the node.
     #[must_use]
     pub fn status(self) -> RuntimeStatus {
         let journal = self.core.recording.journal.status();
-        let of_windows = self.core.filling.warnings(&self.handle.serving());
+        let of_windows = self.core.windows.backfill.warnings(&self.handle.serving());
         let of_growth = super::growth::troubles(self.core).into_iter().map(|(_, text)| text);
         RuntimeStatus {
             readiness: self.readiness(),

@@ -20,9 +20,11 @@ use super::records::recorded_flow::flow_of;
 use crate::error::RuntimeError;
 use crate::labels::OutcomeReader;
 pub use crate::recording::record_error;
-pub use crate::windows::filling::imported::{ImportedRow, import_flow, imported_label_events};
-pub use crate::windows::filling::is_decided_again;
-pub use crate::windows::labels::{
+pub use verdict_window_counts::backfill::imported::{
+    ImportedRow, import_flow, imported_label_events,
+};
+pub use verdict_window_counts::backfill::is_decided_again;
+pub use verdict_window_counts::labels::{
     LabelEvents, TimedOutcome, arrivals, label_events, stored_outcomes,
 };
 

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use verdict_config::definition::NOTE_OUTCOME;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
+use verdict_window_counts::backfill::imported::counted_flow;
 
 pub use doubles::Fingerprint;
 pub use own_ids::{IdMatch, IdQuery, OwnId};
@@ -21,7 +22,6 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
 pub use crate::outcome_input::NewOutcomeInput;
-use crate::windows::filling::imported::counted_flow;
 
 /// Maximum outcomes in a request.
 pub const OUTCOMES_MAX: usize = 10_000;

@@ -4,7 +4,7 @@ use super::Handle;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::recording::DecisionResponse;
-use crate::windows::peers::Retry;
+use crate::retries::Retry;
 
 impl Handle {
     /// Returns the responses that this journal has, each with the position of its request.

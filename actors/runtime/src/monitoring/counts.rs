@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use verdict_config::definition::Outcome;
 use verdict_config::{Code, TimestampMs};
+use verdict_window_counts::Causes;
 
 use crate::observation::Observation;
-use crate::windows::causes::Causes;
 use decision_metrics::DecisionMetrics;
 use degraded::{ALERT_MINUTES, Degraded};
 use ignored_fields::IgnoredFields;

@@ -77,7 +77,7 @@ impl Publisher {
         let served = overlay.state.flows.get(flow).ok_or("its flow does not exist")?;
         let newest = self.serving.state();
         if newest.rollouts.get(&rollout.key).is_some() {
-            self.filling.observe_overlay(served);
+            self.backfill.observe_overlay(served);
             self.inference.prefer(models_of_rollouts(&newest));
         }
         for hash in overlay.models.iter().filter(|hash| !self.inference.is_loaded(hash)) {

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
-use verdict_actors::placement::PlacedMember;
 use verdict_actors::{
     Elsewhere, EventImport, Handle, HistoryImport, PastEvent, PastRequest, Proposed, Rollback,
     RowResult, Runtime, RuntimeOptions,
@@ -382,8 +381,8 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
     let first = node.handle.serving().revision;
     node.read(&[SUM]).await;
     // This member is heard from, and never announces a window.
-    let (peers, region) = (node.handle.windows().window_peers(), String::new());
-    peers.set_roster([PlacedMember { node_id: 2, voter: false, region }].iter(), None);
+    let peers = node.handle.windows().window_peers();
+    peers.set_roster([(2, "")].into_iter(), None);
     peers.record_complete(2, peers.now());
     assert!(node.is_partial("a").await);
 

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use verdict_actors::windows::peers::Retry;
+use verdict_actors::retries::Retry;
 use verdict_actors::{DecideOptions, DecisionResponse, RuntimeError};
 use verdict_decisions::{DecideRequest, RequestRejected};
 use verdict_records::redelivery::Redelivered;

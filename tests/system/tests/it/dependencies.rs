@@ -38,7 +38,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
         "actors",
         "backoff blobs compiler config consensus decisions disk drift engines experiments history \
          inference journal labels monitoring outbound rollouts rules store suites supervision \
-         time training windows",
+         time training window-counts windows",
     ),
     ("admin", "api config consensus disk time"),
     ("alerts", "config outbound"),
@@ -47,7 +47,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "cluster",
         "actors admin alerts api backoff blobs compiler config consensus decisions disk \
-         experiments journal outbound rules supervision time windows",
+         experiments journal outbound rules supervision time window-counts windows",
     ),
     ("compiler", "config consensus decisions experiments inference journal rules"),
     ("inference", "blobs config decisions engines supervision"),
@@ -57,6 +57,10 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("rows", "config experiments"),
     ("store", "config decisions disk journal outbound supervision time"),
     ("supervision", "config time"),
+    (
+        "window-counts",
+        "compiler config decisions disk experiments journal outbound rules supervision time windows",
+    ),
     (
         "automation",
         "actors alerts api blobs cluster compiler config consensus experiment-runs experiments \
@@ -148,6 +152,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "journal",
             "inference",
             "compiler",
+            "window-counts",
             "experiment-runs",
             "records",
             "automation",

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use verdict_actors::windows::peers::{Quiet, START_HOLD};
 use verdict_config::Code;
 use verdict_consensus::{Log, PeerError};
+use verdict_window_counts::peers::{Quiet, START_HOLD};
 use verdict_windows::Origin;
 
 use super::stop_reports::{self, StopReport};

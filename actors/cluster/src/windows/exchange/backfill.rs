@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use verdict_actors::windows::peers::WindowPeer;
-use verdict_actors::{ReplicaPage, ReplicaQuery};
 use verdict_journal::JournalRole;
+use verdict_window_counts::backfill::{ReplicaPage, ReplicaQuery};
+use verdict_window_counts::peers::WindowPeer;
 
 use super::key::{self, Fingerprint};
 use super::{WindowRequest, WindowResponse};

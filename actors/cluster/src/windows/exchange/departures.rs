@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_actors::Handle;
-use verdict_actors::windows::peers::WindowPeer;
 use verdict_config::definition::allows_region;
 use verdict_supervision::clock;
+use verdict_window_counts::peers::WindowPeer;
 use verdict_windows::Scope;
 use verdict_windows::lag::{Departure, Holding};
 

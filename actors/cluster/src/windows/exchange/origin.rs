@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::windows::peers::WindowPeers;
-use verdict_actors::windows::readings::BatchReadings;
 use verdict_config::Code;
+use verdict_window_counts::peers::WindowPeers;
+use verdict_window_counts::readings::BatchReadings;
 use verdict_windows::lag::Departure;
 use verdict_windows::link::{Pace, Pacing};
 use verdict_windows::{Batch, Cursor, Scope};

@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use verdict_actors::windows::peers::{Quiet, WindowPeer};
 use verdict_backoff::BackOff;
 use verdict_config::Code;
 use verdict_consensus::Log;
+use verdict_window_counts::peers::{Quiet, WindowPeer};
 use verdict_windows::{Batch, Origin, lag};
 
 use super::absence::Absence;
@@ -50,7 +50,7 @@ impl Duty for ExchangeWindows {
 
     fn new(agent: &Agent) -> Self {
         let peers = agent.runtime.windows().window_peers();
-        peers.set_first_decisions(Arc::new(agent.cluster.clone()));
+        agent.runtime.windows().set_first_decisions(Arc::new(agent.cluster.clone()));
         agent.cluster.outbox().report_to(peers);
 
         Self {
@@ -136,6 +136,7 @@ impl ExchangeWindows {
                 cluster.inner.windows.run_blocking(record).await?;
             }
             let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
+            let others = others.map(|member| (member.node_id, member.region.as_str()));
             peers.set_roster(others, self.joined_after(agent));
             if peers.roster().len() != roster.len() {
                 runtime.windows().exact_windows().request_round();

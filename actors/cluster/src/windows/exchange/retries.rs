@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::DecisionResponse;
 use verdict_actors::observation::Durations;
 use verdict_actors::placement::regions_of_flow;
-use verdict_actors::windows::peers::{FirstDecisions, FirstResponse, Retry};
+use verdict_actors::retries::{FirstDecisions, FirstResponse, Retry};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_consensus::{Log, PeerChannel};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::windows::peers::{OutcomeNames, StopProof};
+use verdict_window_counts::peers::{OutcomeNames, StopProof};
 use verdict_windows::{Cursor, Origin, Scope};
 
 use super::departures::served_flows;

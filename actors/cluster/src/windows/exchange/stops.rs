@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use verdict_actors::Handle;
-use verdict_actors::windows::peers::{START_HOLD, WindowPeer};
+use verdict_window_counts::peers::{START_HOLD, WindowPeer};
 
 use crate::Cluster;
 use crate::journals::has_windows;

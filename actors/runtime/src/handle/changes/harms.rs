@@ -324,7 +324,7 @@ fn young_models(
     let now = clock::now();
     let first_event = |counted: &str| {
         let is_new = !before.flows.contains_key(counted);
-        core.filling.first_events.get(counted).or(is_new.then_some(now))
+        core.windows.backfill.first_events.get(counted).or(is_new.then_some(now))
     };
     let models = flow.deciding_models(&state.flags).into_iter();
     let young = models.filter(|model| model.young_until(flow.name(), &first_event) > Some(now));

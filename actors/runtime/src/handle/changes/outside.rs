@@ -151,7 +151,7 @@ pub(super) fn unusable_valkey(
 ) -> Vec<ObjectFault> {
     let unset =
         || Some("the setting windows.valkey names no server: set it on every node".to_owned());
-    let Some(cause) = core.valkey.as_ref().map_or_else(unset, |it| it.failure()) else {
+    let Some(cause) = core.windows.valkey.as_ref().map_or_else(unset, |it| it.failure()) else {
         return Vec::new();
     };
     let uses = |state: &ServingState, name: &str| {

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
+use verdict_window_counts::labels::{stored_outcomes, take_out_label};
 
 use super::NewOutcomeInput;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
-use crate::windows::labels::{stored_outcomes, take_out_label};
 
 /// What two decisions of one request share, unless the client has used its id for two requests, or
 /// the nodes have judged differently.

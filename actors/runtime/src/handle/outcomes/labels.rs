@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use verdict_config::{Code, TimestampMs};
 use verdict_experiments::event::TextHash;
 use verdict_journal::{DecisionId, JournalRole, Sensitive};
+use verdict_window_counts::backfill::Plan;
+use verdict_window_counts::backfill::imported::{ImportedRow, counted_flow, imported_label_events};
+use verdict_window_counts::labels::{LabelEvents, TimedOutcome, label_events, stored_outcomes};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::windows::filling::Plan;
-use crate::windows::filling::imported::{ImportedRow, counted_flow, imported_label_events};
-use crate::windows::labels::{LabelEvents, TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
 pub(super) type NewOutcomes = BTreeMap<DecisionId, Vec<TimedOutcome>>;
@@ -80,7 +80,7 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
         return Ok(());
     };
     let flow = counted_flow(&stored);
-    let readers = core.filling.plan().readers_of(flow);
+    let readers = core.windows.backfill.plan().readers_of(flow);
     let counts_labels = readers.iter().any(|it| it.counted_label(flow).is_some());
     if !counts_labels || stored.test || stored.is_exposure() {
         return Ok(());
@@ -135,7 +135,7 @@ fn count_label(core: &RuntimeCore, id: DecisionId, cause: Cause) -> Result<(), R
         }
 
         // The window key must not change between the naming of the series and their frame.
-        let _plan = core.filling.plan();
+        let _plan = core.windows.backfill.plan();
         label.append(&core.journals.own, flow, stored.written_at())?;
     }
     Ok(())
@@ -149,7 +149,8 @@ fn take_out(
     recorded: TimestampMs,
 ) -> Result<(), RuntimeError> {
     let own = &core.journals.own;
-    let complete = core.filling.correct(flow, recorded, || label.take_out(own, flow, recorded))?;
+    let complete =
+        core.windows.backfill.correct(flow, recorded, || label.take_out(own, flow, recorded))?;
 
     // A running backfill may not have counted the label yet, so only the frame is certain.
     Ok(complete.unwrap_or_else(|| own.take_out_window_events(label.once))?)

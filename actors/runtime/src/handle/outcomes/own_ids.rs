@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_journal::{DecisionId, OutcomeTarget, StoredRecord, content_hash, request_hash};
+use verdict_window_counts::backfill::imported::counted_flow;
+use verdict_window_counts::backfill::is_decided_again;
 
 use super::{ID_CHARS_MAX, NewOutcomeInput, OUTCOMES_MAX, too_many_outcomes};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
-use crate::windows::filling::imported::counted_flow;
-use crate::windows::filling::is_decided_again;
 
 const DAY_MS: i64 = 24 * HOUR_MS;
 

@@ -7,11 +7,11 @@ use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
 use verdict_journal::{DecisionId, JournalRole, KnownOutcome, NewOutcome, OutcomeState};
 use verdict_labels::origin::RANDOM_SOURCE;
+use verdict_window_counts::labels::TimedOutcome;
 
 use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, meaning, too_many_outcomes};
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
-use crate::windows::labels::TimedOutcome;
 
 /// A valid outcome that is ready for [`crate::Outcomes::record_prepared`].
 #[derive(Debug, Clone)]
@@ -129,9 +129,9 @@ impl Outcomes<'_> {
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
         let _admitted = self.handle.admit()?;
         let new = outcomes.iter().filter(|one| one.state == OutcomeState::Recorded);
-        let (filling, timed) = (&self.core.filling, new.filter_map(|one| one.timed));
-        let plan_version = filling.plan_version();
-        let counted = labels::select_counted(&filling.plan(), timed);
+        let (backfill, timed) = (&self.core.windows.backfill, new.filter_map(|one| one.timed));
+        let plan_version = backfill.plan_version();
+        let counted = labels::select_counted(&backfill.plan(), timed);
         let role = self.core.recording.journal.role();
         // The owner of a copy counts the labels when it gets the outcomes.
         if !counted.is_empty() && role != JournalRole::Copy {
@@ -145,9 +145,9 @@ impl Outcomes<'_> {
         let outcomes =
             outcomes.into_iter().map(|one| NewOutcome { events: one.events, ..one.outcome });
         let states = self.core.recording.journal.record_outcomes(outcomes.collect()).await;
-        if filling.plan_version() != plan_version {
+        if backfill.plan_version() != plan_version {
             let refill = |core: &crate::core::RuntimeCore| {
-                core.filling.refill_labels();
+                core.windows.backfill.refill_labels();
                 Ok(())
             };
             self.handle.blocking("outcomes", refill).await?;

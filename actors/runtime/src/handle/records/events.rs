@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 use verdict_journal::{Cursor, DecisionId, FollowedItem, Items, Place, Progress};
 use verdict_supervision::clock;
+use verdict_window_counts::peers::WindowPeer;
 
 use super::reviews::{is_unreadable, read};
 use super::search::stream::refuse_during_repair;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
-use crate::windows::peers::WindowPeer;
 
 /// The most declines of a page. A new leader may repeat as many.
 const DECLINES_MAX: usize = 64;
@@ -84,7 +84,7 @@ impl Records<'_> {
             return Ok((found, progress));
         };
         // A node that was paused decides abandoned requests before it has the others' batches.
-        let (peers, began) = (&self.core.window_peers, Instant::now());
+        let (peers, began) = (&self.core.windows.peers, Instant::now());
         let lacks_batch = |peer: &WindowPeer| peers.complete_at(peer.node_id) < Some(began);
         while clock::now().0 - newest.0 < DOUBLES_WAIT.as_millis() as i64
             && began.elapsed() < DOUBLES_WAIT

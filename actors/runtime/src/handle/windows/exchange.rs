@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use verdict_journal::{Journal, StoredRecord};
+use verdict_window_counts::peers::WindowPeers;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::recording::RequestTurn;
-use crate::windows::peers::{FirstResponse, Retry, WindowPeers};
+use crate::retries::{FirstDecisions, FirstResponse, Retry};
 
 impl<'a> Windows<'a> {
     /// Returns the other members as sources of window counts.
     #[must_use]
     pub fn window_peers(self) -> &'a Arc<WindowPeers> {
-        &self.core.window_peers
+        &self.core.windows.peers
     }
 
     /// Returns the journal, whose windows the members exchange.
@@ -30,14 +31,19 @@ impl<'a> Windows<'a> {
     pub fn take_out_doubles(self) -> Result<u64, RuntimeError> {
         let events_of = |stored: &StoredRecord| {
             let Ok(record) = self.core.recording.decode(stored) else { return Vec::new() };
-            let readers = self.core.filling.plan().readers_of(&stored.flow);
+            let readers = self.core.windows.backfill.plan().readers_of(&stored.flow);
             readers.iter().flat_map(|reader| reader.window_events(&record)).collect()
         };
 
         let recording = &self.core.recording;
         let doubles = recording.journal.counted_doubles();
         let take_out = || recording.journal.take_out_doubles(&doubles, &events_of);
-        Ok(self.core.filling.take_out_doubles(recording, &doubles, take_out)??)
+        Ok(self.core.windows.backfill.take_out_doubles(&doubles, take_out)??)
+    }
+
+    /// Sets the way to the first decisions of other members. Only the first call has an effect.
+    pub fn set_first_decisions(self, source: Arc<dyn FirstDecisions>) {
+        drop(self.core.first_decisions.set(source));
     }
 
     /// Returns this node's response to a request that a client has repeated at another member.

@@ -12,12 +12,12 @@ use verdict_decisions::{CompiledFlow, WindowEvent};
 use verdict_journal::{NewRecord, NewWindowEvent, request_hash};
 use verdict_rules::window::EVER_MS;
 use verdict_supervision::clock;
+use verdict_window_counts::backfill::ImportClaim;
+use verdict_window_counts::backfill::imported::{ImportedRow, import_flow};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
-use crate::windows::filling::claims::ImportClaim;
-use crate::windows::filling::imported::{ImportedRow, import_flow};
 
 /// Maximum events of one import request.
 const EVENTS_MAX: usize = 1_000;
@@ -148,7 +148,10 @@ impl Windows<'_> {
     #[must_use]
     pub fn claim_import(self, marks: &[EventMark]) -> Elsewhere {
         let requests = marks.iter().map(|mark| mark.request).collect();
-        Elsewhere { _claim: self.core.filling.import_claims.add(requests), ..Elsewhere::default() }
+        Elsewhere {
+            _claim: self.core.windows.backfill.import_claims.add(requests),
+            ..Elsewhere::default()
+        }
     }
 
     /// Returns which events this node has imported or decided.
@@ -168,7 +171,7 @@ impl Windows<'_> {
 
         // The claims come first, because a claim ends only after its records are written.
         let requests = marks.iter().map(|mark| mark.request).collect();
-        if self.core.filling.import_claims.contains_any(&requests) {
+        if self.core.windows.backfill.import_claims.contains_any(&requests) {
             return Err(RuntimeError::Overloaded("an import of the same rows"));
         }
 
@@ -179,7 +182,12 @@ impl Windows<'_> {
                     marks.iter().map(|mark| has_event(core, *mark)).collect::<Result<_, _>>()?;
                 Ok(KnownEvents {
                     has,
-                    first_decision_ms: core.filling.import_turn.lock().find(journal, &flow)?,
+                    first_decision_ms: core
+                        .windows
+                        .backfill
+                        .import_turn
+                        .lock()
+                        .find(journal, &flow)?,
                 })
             })
             .await
@@ -200,11 +208,13 @@ impl Windows<'_> {
         let (flow, complete_from) = (import.flow.clone(), import.complete_from);
         let result =
             self.handle.blocking("import", move |core| store(core, import, &elsewhere)).await?;
-        self.core.window_peers.notify_record();
+        self.core.windows.peers.notify_record();
         self.core.recording.journal.sync_all_written().await?;
         if let Some(from) = complete_from.filter(|_| result.rejected.is_empty()) {
             self.handle
-                .blocking("import", move |core| Ok(core.filling.state_complete(&flow, from)?))
+                .blocking("import", move |core| {
+                    Ok(core.windows.backfill.state_complete(&flow, from)?)
+                })
                 .await?;
         }
         Ok(result)
@@ -240,12 +250,12 @@ fn store(
     let elsewhere = &elsewhere.known;
 
     // A client that repeats a request may overtake its first one.
-    let mut turn = core.filling.import_turn.lock();
+    let mut turn = core.windows.backfill.import_turn.lock();
     let (state, marks) = (core.serving.state(), import.marks());
     let served = state.flows.get(&import.flow);
     let flow = &served.ok_or_else(|| RuntimeError::FlowNotFound(import.flow.clone()))?.flow;
     if let Some(oldest) = import.events.iter().map(|event| event.at).min() {
-        core.filling.note_import(&import.flow, oldest);
+        core.windows.backfill.note_import(&import.flow, oldest);
     }
     let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
     let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();
@@ -392,7 +402,8 @@ fn append(
 
 /// Returns the events of a row in the present windows.
 fn events_of(core: &RuntimeCore, flow: &str, row: &ImportedRow) -> Vec<WindowEvent> {
-    core.filling.plan().readers_of(flow).iter().flat_map(|it| row.events(it, flow)).collect()
+    let readers = core.windows.backfill.plan().readers_of(flow);
+    readers.iter().flat_map(|reader| row.events(reader, flow)).collect()
 }
 
 fn name_events<'a>(

@@ -4,16 +4,16 @@ use std::sync::atomic::Ordering;
 
 use verdict_config::TimestampMs;
 use verdict_journal::JournalId;
+use verdict_window_counts::backfill::{LostEvents, OpenHandover};
 use verdict_windows::lag::Departure;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
-use crate::windows::filling::{LostEvents, OpenHandover};
 
 impl Windows<'_> {
     /// Makes all further decisions fail, also those that have begun. Blocking.
     pub fn stop_deciding(self) {
-        self.core.filling.stop_deciding();
+        self.core.windows.backfill.stop_deciding();
     }
 
     /// Returns whether no event of this node waits for Valkey.
@@ -22,7 +22,7 @@ impl Windows<'_> {
         let state = self.core.serving.state();
         let journal = self.window_journal();
 
-        self.core.valkey.is_none()
+        self.core.windows.valkey.is_none()
             || !state.flows.values().any(|served| served.flow.definition().uses_valkey())
             || journal.valkey().waiting.is_sent(journal.places().end.0)
     }
@@ -30,30 +30,31 @@ impl Windows<'_> {
     /// Announces to the members that this node decides no more. Returns whether it did. Blocking.
     #[must_use]
     pub fn announce_stop(self) -> bool {
-        self.core.filling.announce_stop()
+        self.core.windows.backfill.announce_stop()
     }
 
     /// Returns whether a member's last batch has announced its stop.
     #[must_use]
     pub fn has_announced_stop(self, node_id: u64) -> bool {
-        self.core.filling.has_announced_stop(node_id)
+        self.core.windows.backfill.has_announced_stop(node_id)
     }
 
     /// Returns whether members may rely on this node to wait at its start.
     #[must_use]
     pub fn starts_quiet(self) -> bool {
-        self.core.filling.starts_quiet.load(Ordering::Acquire)
+        self.core.windows.backfill.starts_quiet.load(Ordering::Acquire)
     }
 
     /// Returns the other nodes that have ever sent this node a batch. Blocking.
     #[must_use]
     pub fn known_origins(self) -> Vec<u64> {
-        [self.window_journal().windows().origins(), self.core.filling.known_writers()].concat()
+        [self.window_journal().windows().origins(), self.core.windows.backfill.known_writers()]
+            .concat()
     }
 
     /// Marks the windows that a member had not filled when it was removed. Blocking.
     pub fn follow_removals(self) {
-        self.core.filling.keep_up(false);
+        self.core.windows.backfill.keep_up(false);
     }
 
     /// Returns the removed members whose counts have no heir, or whose marks only this node can end.
@@ -61,7 +62,7 @@ impl Windows<'_> {
     /// # Errors
     /// The node is shutting down.
     pub async fn open_handovers(self) -> Result<Vec<OpenHandover>, RuntimeError> {
-        self.handle.blocking("filling", |core| Ok(core.filling.open_handovers())).await
+        self.handle.blocking("filling", |core| Ok(core.windows.backfill.open_handovers())).await
     }
 
     /// Makes this node the heir of a removed member's counts, with the journals that it has of that member.
@@ -71,7 +72,7 @@ impl Windows<'_> {
     pub async fn adopt(self, gone: Departure) -> Result<(), RuntimeError> {
         let _admitted = self.handle.admit()?;
         let adopting = self.handle.blocking("filling", move |core| {
-            Ok(core.filling.adopt(&gone, core.journals.owned().split_off(1))?)
+            Ok(core.windows.backfill.adopt(&gone, core.journals.owned().split_off(1))?)
         });
         adopting.await
     }
@@ -81,7 +82,9 @@ impl Windows<'_> {
     /// # Errors
     /// The node is shutting down, or the disk fails.
     pub async fn settle(self, node_id: u64) -> Result<(), RuntimeError> {
-        self.handle.blocking("filling", move |core| Ok(core.filling.settle(node_id)?)).await
+        self.handle
+            .blocking("filling", move |core| Ok(core.windows.backfill.settle(node_id)?))
+            .await
     }
 
     /// Ends the marks of each journal's unreadable records until its time. Then returns what the
@@ -95,10 +98,10 @@ impl Windows<'_> {
     ) -> Result<Option<LostEvents>, RuntimeError> {
         let reviewing = self.handle.blocking("filling", move |core| {
             for (journal, until) in accepted {
-                core.filling.accept_unreadable(journal, until);
+                core.windows.backfill.accept_unreadable(journal, until);
             }
-            core.filling.follow_repairs();
-            Ok(core.filling.lost_events())
+            core.windows.backfill.follow_repairs();
+            Ok(core.windows.backfill.lost_events())
         });
         reviewing.await
     }
@@ -109,7 +112,7 @@ impl Windows<'_> {
     /// The node is shutting down.
     pub async fn record_lost_events(self, until: TimestampMs) -> Result<(), RuntimeError> {
         let recording = self.handle.blocking("filling", move |core| {
-            core.filling.record_lost_events(until);
+            core.windows.backfill.record_lost_events(until);
             Ok(())
         });
         recording.await
@@ -121,7 +124,7 @@ impl Windows<'_> {
     /// The node is shutting down.
     pub async fn accept_lost_events(self, until_ms: i64) -> Result<(), RuntimeError> {
         let accepting = self.handle.blocking("filling", move |core| {
-            core.filling.accept_lost_events(until_ms);
+            core.windows.backfill.accept_lost_events(until_ms);
             Ok(())
         });
         accepting.await

@@ -1,24 +1,24 @@
 //! The runtime's side of backfills from the replicas of members that are away.
 
 use verdict_journal::JournalId;
+use verdict_window_counts::backfill::{ReplicaGap, ReplicaPage, ReplicaQuery};
+use verdict_window_counts::peers::WindowPeer;
 
-use super::filling::with_sources;
+use super::backfill::with_sources;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
-use crate::windows::filling::replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
-use crate::windows::peers::WindowPeer;
 
 impl Windows<'_> {
     /// Returns whether a window has begun to count since a member's last batch.
     #[must_use]
     pub fn has_window_new_to(self, peer: &WindowPeer) -> bool {
-        !self.core.filling.windows_new_to(&self.core.serving.state(), peer).is_empty()
+        !self.core.windows.backfill.windows_new_to(&self.core.serving.state(), peer).is_empty()
     }
 
     /// Returns what the windows lack of a journal whose owner is away.
     #[must_use]
     pub fn replica_gaps(self, owner: &WindowPeer, journal: JournalId) -> Vec<ReplicaGap> {
-        self.core.filling.replica_gaps(&self.core.serving.state(), owner, journal)
+        self.core.windows.backfill.replica_gaps(&self.core.serving.state(), owner, journal)
     }
 
     /// Reads one step of a replica for a node in `region`; `None` if it may not get the window yet.
@@ -33,9 +33,10 @@ impl Windows<'_> {
         let _admitted = self.handle.admit()?;
         let reading = self.handle.blocking("filling", move |core| {
             let journal = core.journals.find(query.journal)?;
-            with_sources(core, |sources| {
-                core.filling.read_replica(sources, journal, query, &region)
-            })
+            let page = with_sources(core, |sources| {
+                core.windows.backfill.read_replica(sources, journal, query, &region)
+            });
+            Ok(page?)
         });
         reading.await
     }
@@ -49,9 +50,9 @@ impl Windows<'_> {
         gap: ReplicaGap,
         page: ReplicaPage,
     ) -> Result<bool, RuntimeError> {
-        let adding = self
-            .handle
-            .blocking("filling", move |core| Ok(core.filling.add_from_replica(&gap, page)));
+        let adding = self.handle.blocking("filling", move |core| {
+            Ok(core.windows.backfill.add_from_replica(&gap, page))
+        });
         adding.await
     }
 }

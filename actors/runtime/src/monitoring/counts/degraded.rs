@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use metrics::Counter;
-
-use crate::windows::causes::Causes;
+use verdict_window_counts::Causes;
 
 /// The minutes that the alert looks at.
 pub(super) const ALERT_MINUTES: i64 = 10;
@@ -140,7 +139,7 @@ impl Degraded {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::windows::causes::Cause;
+    use verdict_window_counts::Cause;
 
     #[test]
     fn a_cause_has_no_name_of_an_object_and_counts_once() {

@@ -9,12 +9,12 @@ use verdict_journal::{
     Cursor, DecisionId, FollowedItem, Hit, Items, JournalError, JournalPart, Place, Progress, Rank,
     SearchQuery, StoredOutcome,
 };
+use verdict_window_counts::backfill::imported::counted_flow;
 
 use super::{LeftOut, PAGE_BYTES, Reader, Writer, restrict};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
-use crate::windows::filling::imported::counted_flow;
 
 /// The items of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

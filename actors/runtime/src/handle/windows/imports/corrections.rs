@@ -7,11 +7,11 @@ use verdict_config::schema::read_value;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_decisions::{CompiledFlow, WindowEvent};
 use verdict_journal::{DecisionId, JournalRole, LabelTarget, Sensitive, StoredRecord};
+use verdict_window_counts::backfill::imported::imported_label_events;
 
 use super::{ANY_TIME, EventMark, ImportedRow, append, events_of, name_events};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::windows::filling::imported::imported_label_events;
 
 /// Maximum corrections of one event. A journal finds at most 16 records of an id.
 const CORRECTIONS_MAX: i64 = 12;
@@ -75,7 +75,7 @@ pub(super) fn replace(
             return refuse(format!("an event can be corrected {CORRECTIONS_MAX} times"));
         }
     }
-    let corrected = core.filling.correct(flow.name(), first.at, || {
+    let corrected = core.windows.backfill.correct(flow.name(), first.at, || {
         if equal.is_none() {
             let (outcome, label) = (row.outcome.or(earlier.outcome), row.label.or(earlier.label));
             append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;
@@ -85,8 +85,8 @@ pub(super) fn replace(
         }
         Ok(Some(Ok(())))
     })?;
-    let is_filling = "a new window is being filled; import this correction again afterwards";
-    corrected.unwrap_or_else(|| refuse(is_filling.to_owned()))
+    let is_backfilling = "a new window is being filled; import this correction again afterwards";
+    corrected.unwrap_or_else(|| refuse(is_backfilling.to_owned()))
 }
 
 /// Makes an imported event a double of the record that replaces it.
@@ -115,7 +115,7 @@ fn filled_label_events(
     let journal = &core.recording.journal;
     let (outcomes, _) = journal.label_outcomes(LabelTarget::Decision(id))?;
     let timed: Vec<_> = outcomes.iter().map(|it| (TimestampMs(it.at_ms), it.event)).collect();
-    let readers = core.filling.plan().readers_of(flow);
+    let readers = core.windows.backfill.plan().readers_of(flow);
     let mut filled = Vec::new();
     let labels = imported_label_events(&readers, id, flow, row, &timed);
     for label in labels.into_iter().filter(|label| label.withdrawn_by.is_none()) {

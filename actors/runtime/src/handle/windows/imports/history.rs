@@ -197,7 +197,7 @@ impl Windows<'_> {
 
         let find = move |core: &RuntimeCore| {
             let inherited = core.journals.owned().split_off(1);
-            let expired_before = core.filling.expired_before(&flow, &inherited);
+            let expired_before = core.windows.backfill.expired_before(&flow, &inherited);
             let expired_before_ms = expired_before.map(|time| time.0);
 
             Ok(KnownRows { expired_before_ms, passed: earlier::find_passed(core, &failed)? })
@@ -243,7 +243,7 @@ impl Windows<'_> {
             results.extend(self.import_chunk(&batch, first, chunk).await?);
         }
 
-        self.core.window_peers.notify_record();
+        self.core.windows.peers.notify_record();
         self.core.copying.end_rest().await;
         self.core.recording.journal.sync_all_written().await?;
         Ok(results)

@@ -3,11 +3,11 @@
 use verdict_config::definition::Outcome;
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_journal::{DecisionId, JournalRole, StoredRecord};
+use verdict_window_counts::backfill::imported::ImportedRow;
 
 use super::{Batch, RowKey, RowResult};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::windows::filling::imported::ImportedRow;
 
 /// A spreadsheet may save times without their seconds.
 const TIME_TOLERANCE_MS: u64 = 60_000;

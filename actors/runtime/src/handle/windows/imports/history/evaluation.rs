@@ -9,6 +9,7 @@ use verdict_config::{Code, Fault, Faults, Field, Value};
 use verdict_decisions::{BeginOptions, CompletedDecision, DecideRequest, Session, WindowQuery};
 use verdict_rules::Scratch;
 use verdict_supervision::clock;
+use verdict_window_counts::{ReadSeries, series_of_session};
 
 use super::super::ID_CHARS_MAX;
 use super::earlier::Earlier;
@@ -17,7 +18,6 @@ use crate::core::RuntimeCore;
 use crate::decide::ModelCaller;
 use crate::error::RuntimeError;
 use crate::observation::CallTimes;
-use crate::recording::ReadSeries;
 
 /// The time for the models of a row and for their explanations.
 const MODELS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ pub(super) fn begin_all(
         };
         let mut series = ReadSeries::new();
         if let Ok(session) = &mut stage {
-            series = core.recording.series_of_session(session);
+            series = series_of_session(&core.recording.journal, session);
             session.run_rules(&mut scratch);
         }
 

@@ -1,13 +1,14 @@
 //! The writing of a history's evaluated rows.
 
 use verdict_decisions::CompletedDecision;
+use verdict_window_counts::{ReadSeries, Reservations};
 
 use super::super::{EventMark, append_alias, corrections};
 use super::evaluation::PendingRow;
 use super::{Batch, RowKey, RowResult};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::recording::{ReadSeries, RecordOptions, RecordOrigin};
+use crate::recording::RecordOptions;
 
 /// Writes the records of rows, and takes out the imported events that they replace. Blocking.
 pub(super) fn store_all(
@@ -18,7 +19,7 @@ pub(super) fn store_all(
     let flow = &batch.import.flow;
 
     // A client that repeats a request may overtake its first one.
-    let mut turn = core.filling.import_turn.lock();
+    let mut turn = core.windows.backfill.import_turn.lock();
     let own_first_ms = turn.find(&core.recording.journal, flow)?;
     let others_first_ms = batch.elsewhere.known.iter().filter_map(|known| known.first_decision_ms);
     let live_since_ms = others_first_ms.chain(own_first_ms).min();
@@ -35,13 +36,13 @@ pub(super) fn store_all(
     let results = match oldest_event {
         None => store()?,
         Some(imported) => {
-            let stored = core.filling.correct(flow, imported, store)?;
+            let stored = core.windows.backfill.correct(flow, imported, store)?;
             stored.ok_or(RuntimeError::Overloaded("the backfill of a new window"))??
         }
     };
 
     if let Some(oldest) = oldest_row {
-        core.filling.note_import(flow, oldest);
+        core.windows.backfill.note_import(flow, oldest);
     }
     Ok(results)
 }
@@ -100,18 +101,20 @@ fn append(
 
     let id = journal.imported_decision_id(key.request, key.at);
     let outcome = decided.decision.outcome;
-    let mut origin = RecordOrigin { request: Some(guard), series, ..RecordOrigin::default() };
+    let mut reservations = Reservations::new(Some(guard));
+    reservations.series = series;
+
     let options =
         RecordOptions { took_us: 0, stale: false, served: &batch.served, unit_events: &[] };
     batch.state.add_windows_of_readers(&mut decided);
 
     // No window may start between the choice of the events and their record.
-    let plan = core.filling.plan();
+    let plan = core.windows.backfill.plan();
     plan.complete_events(&decided.record, &mut decided.window_events);
     if plan.has_renamed_since(batch.received) {
-        origin.series.clear();
+        reservations.series.clear();
     }
-    core.recording.append(id, &mut decided, origin, options)?;
+    core.recording.append(id, &mut decided, reservations, options)?;
 
     Ok(RowResult::Imported { id, outcome, replaces_event: false, is_overlapping: false })
 }

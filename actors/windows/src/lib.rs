@@ -1,0 +1,36 @@
+//! The velocity windows of a node. `docs/internals/regions/design.md` explains how the parts fit.
+//!
+//! ```text
+//! decision ──> WindowCounts::read ──> rules ──> Reservations::count ──> journal
+//!                   │                                                     │
+//!                   └── memory, homes of exact windows, Valkey <── backfill, batches, refill
+//! ```
+//!
+//! | task | begin at |
+//! |---|---|
+//! | read and count | [`WindowCounts::read`], [`Reservations::count`] |
+//! | backfill and recover | [`backfill::Backfill`] |
+//! | erase | the journal: an erasure is a frame, which both stores follow |
+//! | report | [`WindowCounts::inspect`], [`backfill::Backfill::warnings`], [`Valkey::trouble`] |
+//!
+//! The journals are the source of every count, so a count that may be wrong gets a mark and is rebuilt.
+//! The cluster carries the messages of [`peers`] and [`exact`], and `verdict_windows` has the pure parts.
+
+pub mod backfill;
+mod causes;
+mod counts;
+pub mod exact;
+pub mod labels;
+mod migrations;
+pub mod peers;
+pub mod readings;
+mod reservations;
+mod running;
+mod series;
+mod valkey;
+
+pub use causes::{Cause, Causes, Marks};
+pub use counts::{ReadRequest, ReadResult, WindowCounts, WindowParts};
+pub use reservations::Reservations;
+pub use series::{ReadSeries, series_of_session};
+pub use valkey::{Replica, Replicas, Valkey};
