@@ -90,11 +90,6 @@ impl OwnId {
 }
 
 impl IdQuery {
-    /// Returns the search for all records of a request.
-    pub(super) fn of_request(position: usize, flow: String, request_id: &str) -> Self {
-        Self { position, flow: Some(flow), request_id: request_id.to_owned(), outcome: 0 }
-    }
-
     /// Returns the one record that the id names. `at` is the time of the outcome. `gap` says why
     /// some matches may be missing, and `flows` is the number of flows that were searched.
     ///
