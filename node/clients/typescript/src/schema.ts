@@ -453,8 +453,12 @@ export interface components {
             reviews: components["schemas"]["Review"][];
             /** @description The place of its resolution in the stream. It only grows. */
             sequence: number | null;
-            /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
+            /** @description Whether it is in a random sample, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description Whether it is an audit: a random check of a confident answer, for which nobody waits. */
+            audit?: boolean;
+            /** @description The run of the rollout that waits for its `code`, because the challenger gives another class. */
+            rollout_run?: number | null;
             /** @description Whether a sanctions rule or the screening of a name is among the reasons of its decisions. */
             sanctions_hit?: boolean;
             /** @description The reopening that took its resolution back; absent if the resolution holds. */
@@ -545,8 +549,12 @@ export interface components {
             reviews: components["schemas"]["Review"][];
             /** @description The place of its resolution in the stream. It only grows. */
             sequence: number | null;
-            /** @description Whether it is in the random sample for a target accuracy, so that a review needs a `code`. */
+            /** @description Whether it is in a random sample, so that a review needs a `code`. */
             sampled?: boolean;
+            /** @description Whether it is an audit: a random check of a confident answer, for which nobody waits. */
+            audit?: boolean;
+            /** @description The run of the rollout that waits for its `code`, because the challenger gives another class. */
+            rollout_run?: number | null;
             /** @description Whether a sanctions rule or the screening of a name is among the reasons of its decisions. */
             sanctions_hit?: boolean;
             /** @description The reopening that took its resolution back; absent if the resolution holds. */
@@ -1983,7 +1991,8 @@ export interface components {
             at?: components["schemas"]["Timestamp"];
             /**
              * @description The system or team that observed it. An operator can take the labels of one source out of
-             *     the training sets. It is stored unencrypted, so it must not name a person.
+             *     the training sets. It is stored unencrypted, so it must not name a person. `random_sample`
+             *     says that the decision was chosen at random for this label of its class.
              */
             source?: string;
         };

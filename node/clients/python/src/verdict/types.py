@@ -997,6 +997,8 @@ class Case(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    audit: NotRequired[bool]
+    rollout_run: NotRequired[int | None]
     sanctions_hit: NotRequired[bool]
     reopened: NotRequired[Reopening | None]
     reopens: NotRequired[Reopening | None]
@@ -1024,6 +1026,8 @@ class CaseEvent(TypedDict):
     reviews: list[Review]
     sequence: int | None
     sampled: NotRequired[bool]
+    audit: NotRequired[bool]
+    rollout_run: NotRequired[int | None]
     sanctions_hit: NotRequired[bool]
     reopened: NotRequired[Reopening | None]
     reopens: NotRequired[Reopening | None]
