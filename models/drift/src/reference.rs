@@ -46,6 +46,7 @@ pub struct Reference {
     pub(crate) column_names: Vec<String>,
     /// The columns that follow time.
     pub(crate) temporal: Vec<String>,
+    pub(crate) class_count: usize,
     pub(crate) reader: OutputReader,
     pub(crate) dependence: Dependence,
     pub(crate) notes: Vec<String>,
@@ -148,6 +149,7 @@ impl Reference {
             inputs,
             column_names: manifest.columns.iter().map(|column| column.name.clone()).collect(),
             temporal: temporal.map(|(name, _)| name.clone()).collect(),
+            class_count: manifest.labels.len(),
             reader: OutputReader::new(manifest),
             dependence,
             notes,

@@ -308,8 +308,12 @@ impl Evidence<'_> {
 
         // The long span is noisy, so it must fall further to end a known drift.
         let long_effect_min = strictness * strictness;
+        // With many classes, the rates of known words follow the mix of classes, and the rules that run first.
+        let ignores_words = self.reference.class_count > 2;
+
         report.tests().filter(move |test| {
             test.kind.is_input()
+                && !(ignores_words && test.kind == FeatureKind::Words)
                 && test.adjusted_p_value.is_some_and(|p_value| p_value <= level)
                 && test.effect > strictness
                 && self.long.effect_like(test) > long_effect_min

@@ -95,6 +95,29 @@ fn first_words(text: &str, count: usize) -> ModelValue {
 }
 
 #[test]
+fn a_word_that_a_rule_takes_away_is_no_drift_for_a_model_of_many_classes() {
+    let drifted = |labels: &[&str]| {
+        let columns = [ModelColumn { name: "note".into(), kind: ColumnKind::Text }];
+        let mut random = SeededRandom::new(1, 0);
+        let texts = Vec::from_iter((0..4_000).map(|_| text(&mut random, 'w')));
+        let (training, traffic) = texts.split_at(2_000);
+
+        let rows = Vec::from_iter(training.iter().map(|text| vec![Text(text.clone())]));
+        let mut manifest = manifest(&columns, &Profile::of_rows(&columns, &rows));
+        manifest.labels = labels.iter().map(|label| (*label).to_owned()).collect();
+
+        let mut cluster = Cluster::new(Reference::of_model(&manifest, None), 1);
+        for text in traffic.iter().filter(|text| text.split(' ').all(|word| word != "w5")) {
+            cluster.send(&[Text(text.clone())], None);
+        }
+        cluster.proven().drifted
+    };
+
+    assert_eq!(drifted(&["legitimate", "fraud"]), ["note.words"]);
+    assert_eq!(drifted(&["retail", "food", "travel"]), [""; 0]);
+}
+
+#[test]
 fn broken_texts_get_one_name_within_200_rows_and_end_after_their_fix() {
     type Upstream = fn(String) -> ModelValue;
     let upstreams: [(Upstream, Problem, &str); 5] = [
