@@ -17,7 +17,7 @@ use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind};
 pub(crate) use self::intent::ListIntent;
 pub use self::intent::{EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX};
 pub use self::order::is_new_edition;
-pub(crate) use self::order::{is_outdated, repeats_replaced};
+pub(crate) use self::order::{find_loss_of_import, is_outdated, repeats_replaced};
 pub(crate) use self::restore::restore_list;
 pub(crate) use self::withdrawn::find_withdrawal;
 pub use self::withdrawn::note_withdrawn;

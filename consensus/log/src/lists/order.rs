@@ -74,7 +74,26 @@ pub fn is_new_edition(catalogue: &Catalogue, stored: &Object, wanted: &ListDefin
     }
     wanted.compare_edition(&present).is_ge()
         && wanted.find_unordered_loss(&present).is_none()
+        && find_loss_of_import(catalogue, stored, wanted).is_none()
         && !is_replaced(catalogue, stored, wanted)
+}
+
+/// Describes a name of a direct import that a file of the same day would delist. The file's `shrinks_to`
+/// does not accept that loss, because the file may have been written before the import.
+pub(crate) fn find_loss_of_import(
+    catalogue: &Catalogue,
+    stored: &Object,
+    wanted: &ListDefinition,
+) -> Option<String> {
+    let is_import = |entry: &HistoryEntry| ListIntent::of_history(&entry.head).is_import();
+    let changes = list_forward_changes(catalogue, stored);
+    let last_edition = changes.into_iter().find(|entry| entry.is_edition() || is_import(entry))?;
+    if !is_import(last_edition) {
+        return None;
+    }
+
+    let present = stored.list().ok()?;
+    ListDefinition { shrinks_to: None, ..wanted.clone() }.find_unordered_loss(&present)
 }
 
 /// Returns whether a file has an imported edition that another one of the same day has replaced.

@@ -171,3 +171,49 @@ fn a_file_cannot_give_a_replaced_edition_a_later_day() {
         assert!(store(&catalogue, import(4, "cy", None)).is_ok());
     }
 }
+
+/// Returns a list as an import writes it.
+fn imported(mut fields: serde_json::Value, names: &[&str]) -> Change {
+    let entry = |name: &&str| json!({ "value": name, "qualifiers": { "id": name } });
+    fields["entries"] = names.iter().map(entry).collect();
+    let mut list: ListDefinition = serde_json::from_value(fields).unwrap();
+    list.checksum = Some(list.compute_checksum());
+    Change::put(ObjectKind::List, "l", serde_json::to_string(&list).unwrap())
+}
+
+/// Returns the next catalogue, or `None` if the leader refuses the change.
+fn try_change(catalogue: &Catalogue, request_id: &str, change: Change) -> Option<Catalogue> {
+    let change_set = ChangeSet::new(request_id, "w", vec![change]).normalised().unwrap();
+    let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1_000) };
+    let applied = apply(catalogue, &Command::Propose(propose), 0, &DefinitionValidator);
+    applied.ok().map(|done| done.catalogue)
+}
+
+#[test]
+fn a_later_day_does_not_hide_the_earlier_time_of_old_files() {
+    let file = |day: &str, stated: &str, names: &[&str]| {
+        imported(json!({ "published": day, "published_at": format!("{stated}T00:00:00Z") }), names)
+    };
+    let empty = Catalogue::default().at_version(CLUSTER_VERSION);
+    let current = file("2026-03-01", "2026-02-27", &["ann", "bo"]);
+    let catalogue = try_change(&empty, "first", current).unwrap();
+
+    for request_id in ["file", "edition-2"] {
+        let old = file("2026-03-02", "2026-02-20", &["ann"]);
+        assert!(try_change(&catalogue, request_id, old).is_none());
+
+        let repeated = file("2026-03-02", "2026-02-27", &["ann", "bo"]);
+        assert!(try_change(&catalogue, request_id, repeated).is_some());
+    }
+}
+
+#[test]
+fn the_accepted_loss_of_a_file_does_not_cover_a_direct_import_of_its_day() {
+    let empty = Catalogue::default().at_version(CLUSTER_VERSION);
+    let noon = imported(json!({ "published": "2026-03-01" }), &["ann", "bo"]);
+    let catalogue = try_change(&empty, "edition-1", noon).unwrap();
+
+    let accepted = || imported(json!({ "published": "2026-03-01", "shrinks_to": 1 }), &["ann"]);
+    assert!(try_change(&catalogue, "file", accepted()).is_none());
+    assert!(try_change(&catalogue, "edition-2", accepted()).is_some());
+}

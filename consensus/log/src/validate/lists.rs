@@ -7,7 +7,8 @@ use crate::catalogue::{Catalogue, Object};
 use crate::command::{ChangeSet, Op};
 use crate::experiments::Replaced;
 use crate::lists::{
-    ListIntent, OLDER_EDITION_PREFIX, find_withdrawal, is_outdated, repeats_replaced,
+    ListIntent, OLDER_EDITION_PREFIX, find_loss_of_import, find_withdrawal, is_outdated,
+    repeats_replaced,
 };
 use crate::rollouts::written_state;
 
@@ -93,6 +94,15 @@ fn check_step(
                             again. If the publisher has gone back to it, import them with \
                             --allow-shrink";
                 return Some(refuse("entries", rest));
+            } else if !intent.is_import()
+                && let Some(loss) = find_loss_of_import(next, stored, after)
+            {
+                let rest = format!(
+                    "would {loss}. An import with --list may have brought the newer edition: \
+                     download the files again, and repeat their import. If the new download lacks \
+                     that name too, import it with --list and --allow-shrink"
+                );
+                return Some(refuse("entries", &rest));
             } else {
                 let loss = after.find_unordered_loss(&before)?;
                 let rest = format!(

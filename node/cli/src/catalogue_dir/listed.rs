@@ -140,7 +140,8 @@ fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String>
 /// Names a file's newer edition, or its rows that a list of reviewers lacks. People append rows, so the
 /// last come first.
 fn describe_ignored(file: &ListDefinition, kept: &ListDefinition) -> String {
-    if let Some(date) = file.published.filter(|_| file.published > kept.published) {
+    let is_ahead = file.published > kept.published && file.compare_edition(kept).is_gt();
+    if let Some(date) = file.published.filter(|_| is_ahead) {
         return format!(", which is OLDER than the folder's edition of {date}");
     }
     if kept.managed_by != Some(Maintainer::Reviewers) {

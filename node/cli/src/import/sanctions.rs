@@ -23,7 +23,7 @@ use verdict_api::ChangeResponse;
 use verdict_config::catalogue::{read_files, write_files};
 use verdict_config::csv::decode_table;
 use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
-use verdict_config::time::DurationMs;
+use verdict_config::time::{DAY_MS, DurationMs};
 use verdict_config::{Code, Date, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::lists::{
     EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX, WITHDRAWN_EDITION,
@@ -205,7 +205,10 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     if entries.is_empty() {
         return Err(invalid("the files have no entry: check the download".to_owned()));
     }
-    let published_at = find_latest_time(&dates, arguments.published, reading.last_generated_at);
+    // A wrong time in the future would make all later editions look older.
+    let tomorrow = TimestampMs(clock::now().0 + DAY_MS);
+    let published_at = find_latest_time(&dates, arguments.published, reading.last_generated_at)
+        .filter(|at| *at <= tomorrow);
     let update = |before: &ListDefinition| -> Result<ListDefinition, Failure> {
         dismissals::link(&mut entries, before, &reading.documents);
         let mut list = ListDefinition {
@@ -218,7 +221,7 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         };
         // Without the checksum, an approval policy judges the entries that the change removes.
         list.checksum = (!arguments.allow_older).then(|| list.compute_checksum());
-        check(arguments, &list, before)?;
+        check(arguments, &list, before, time)?;
 
         // The cluster may not have the folder's last import of this day yet, whose loss a person accepted.
         let is_unordered = list.compare_edition(before).is_eq();
@@ -252,6 +255,9 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
         );
         before = present.as_ref().map(changes::value).transpose()?.unwrap_or_default();
         list = update(&before)?;
+        if present.is_none() {
+            check_new_list(client, name, &list)?;
+        }
         if list != before {
             let change = changes::put(
                 ObjectKind::List,
@@ -272,6 +278,31 @@ pub(super) fn import(arguments: &SanctionsArgs, output: &Output) -> CommandResul
     let dry_run = arguments.write.dry_run;
     show(&Report { notes, unread: reading.unread, dry_run, ..compare(&before, &list) }, output);
     Ok(EXIT_OK)
+}
+
+/// Refuses a new list that has most of its entries in common with a stored one. Its name is probably
+/// mistyped, and the stored list would go stale.
+fn check_new_list(
+    client: &mut dyn Client,
+    name: &str,
+    list: &ListDefinition,
+) -> Result<(), Failure> {
+    let identify = |entry: ListEntry| Some((entry.qualifiers.get("id")?.clone(), entry.value));
+    let parties: BTreeSet<_> = list.entries.iter().filter_map(identify).collect();
+
+    for object in changes::list(client, ObjectKind::List)? {
+        let Ok(stored) = changes::value::<ListDefinition>(&object) else { continue };
+        let stored_parties = stored.entries.iter().filter_map(identify);
+        let shared = stored_parties.filter(|party| parties.contains(party)).count();
+        if 2 * shared > list.entries.len().max(stored.entries.len()) {
+            let other = &object.name;
+            return Err(invalid(format!(
+                "there is no list {name}, and the list {other} has most of these entries: give \
+                 --list {other}. To create a second list, use --out and `verdict apply`"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the time by which the cluster orders these files among its editions.
@@ -328,6 +359,7 @@ fn check(
     arguments: &SanctionsArgs,
     list: &ListDefinition,
     before: &ListDefinition,
+    time: Option<EditionTime>,
 ) -> Result<(), Failure> {
     NameList::build(list)?;
     if before.managed_by == Some(Maintainer::Reviewers) {
@@ -335,7 +367,15 @@ fn check(
     }
 
     let may_go_back = arguments.allow_older || before.managed_by == Some(Maintainer::Folder);
-    if !may_go_back && list.is_older_than(before) {
+    // A copy of an old download looks new, so a folder takes back the undated files that only add
+    // entries. The cluster still compares them with its own edition.
+    let repairs_folder = || {
+        arguments.out.is_some()
+            && matches!(time, Some(EditionTime::Downloaded(_)))
+            && list.entries.len() > before.entries.len()
+            && changed_entries(before, list).is_empty()
+    };
+    if !may_go_back && list.is_older_than(before) && !repairs_folder() {
         let date = list.describe_date();
         let present = before.describe_date();
         return Err(invalid(format!(

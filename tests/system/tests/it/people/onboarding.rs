@@ -368,6 +368,33 @@ fn the_newest_edition_of_a_folder_wins_and_waits_for_nothing() {
 }
 
 #[test]
+fn an_import_refuses_a_mistyped_list_and_repairs_a_folder() {
+    let team = start(&["eu"], &flow());
+    let root = team.cluster.folder.path();
+    let download = |count: u32| {
+        let row = |id| format!("{id},\"FOX, Ann\",\"individual\",\"DEMO\"{}\n", ",-0-".repeat(8));
+        std::fs::write(root.join("sdn.csv"), (1..=count).map(row).collect::<String>()).unwrap();
+        std::fs::write(root.join("alt.csv"), "1,1,\"aka\",\"FOX, Red\",-0-\n").unwrap();
+    };
+    let import = ["import", "sanctions", "sdn.csv", "alt.csv"];
+
+    download(2);
+    team.text("operator", "import sanctions sdn.csv alt.csv --list ofac");
+    let mistyped = team.run("operator", &[&import[..], &["--list", "ofca"]].concat());
+    assert_ne!(mistyped.code, Some(0));
+    assert!(mistyped.stderr.contains("--list ofac"), "{}", mistyped.stderr);
+
+    // Of two older downloads, the folder takes only the one that removes nobody.
+    std::fs::create_dir_all(root.join("ci/lists")).unwrap();
+    for (count, day, is_taken) in [(2, 5, true), (1, 4, false), (3, 4, true)] {
+        download(count);
+        let published = format!("--published=2026-03-0{day}");
+        let line = [&import[..], &[published.as_str(), "--out=ci/lists/ofac.csv"]].concat();
+        assert_eq!(crate::commands::run(root, "operator", &line).status.success(), is_taken);
+    }
+}
+
+#[test]
 fn monitoring_neither_drops_names_nor_lays_them_open() {
     let team = start(&["eu"], &flow());
     apply(&team, 0, "a", &NAMES[2..], false);

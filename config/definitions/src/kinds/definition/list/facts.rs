@@ -74,6 +74,7 @@ impl ListDefinition {
     }
 
     /// Orders two editions by their days, and then by their times. `Equal` means that nothing orders them.
+    /// An earlier time also wins over a later day, because a person can give old files any day.
     #[must_use]
     pub fn compare_edition(&self, present: &Self) -> Ordering {
         let end_of_day = present.reaches_age(DurationMs(0));
@@ -83,6 +84,9 @@ impl ListDefinition {
             (Some(own), None) if end_of_day.is_some_and(|end| own >= end) => Ordering::Greater,
             _ => Ordering::Equal,
         };
+        if by_time.is_lt() {
+            return Ordering::Less;
+        }
         self.published.cmp(&present.published).then(by_time)
     }
 
