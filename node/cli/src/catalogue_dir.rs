@@ -23,7 +23,7 @@ pub use batches::batches;
 pub(crate) use experiments::experiment_id;
 pub use experiments::is_applied;
 use kills::hold_kill;
-pub(crate) use kills::{describe_held_kills, killed_variant};
+pub(crate) use kills::{describe_held_kills, describe_kill, killed_variant};
 pub use learning::{LearntNote, keep_learnt, keep_versions, shapes_learning};
 pub use listed::{
     brings_edition, describe_held_lists, drop_reviewed_entries, has_foreign_entries, hold_listed,

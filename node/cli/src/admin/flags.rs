@@ -8,6 +8,7 @@ use verdict_config::ObjectKind;
 use verdict_config::flags::FlagState;
 
 use super::changes::{self, Edit, WriteArgs};
+use crate::catalogue_dir::describe_kill;
 use crate::client::{Client, Sent};
 use crate::output::{BAD, FAINT, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_OK, Failure, completion, data, error_text};
@@ -100,9 +101,7 @@ pub fn run(command: &FlagCommand, client: &mut dyn Client, output: &Output) -> C
             let body: Json = serde_json::from_slice(&bytes).map_err(|error| {
                 Failure::new(format!("{}: {}", file.display(), error_text::json(&error)))
             })?;
-            let change = changes::put(kind, name, None, body);
-            let why = format!("set flag {name} from a file");
-            changes::propose(client, vec![change], write, &why, output)
+            set_from_file(client, name, body, write, output)
         }
         FlagCommand::Set { name, variant, write, .. } => {
             let variant = variant.as_deref().unwrap_or_default();
@@ -119,6 +118,7 @@ pub fn run(command: &FlagCommand, client: &mut dyn Client, output: &Output) -> C
                     Some(FlagState::Enabled) => FlagState::Disabled,
                     Some(FlagState::Disabled) | None => FlagState::Enabled,
                 };
+                flag.check_state(name, Some(state))?;
                 Ok(FlagPatch::State { state })
             })
         }
@@ -135,6 +135,30 @@ pub fn run(command: &FlagCommand, client: &mut dyn Client, output: &Output) -> C
             kill(client, name, variant.as_deref(), write, output)
         }
     }
+}
+
+/// Replaces a flag's definition. A kill stays, because the file may be older than the incident.
+fn set_from_file(
+    client: &mut dyn Client,
+    name: &str,
+    mut body: Json,
+    write: &WriteArgs,
+    output: &Output,
+) -> CommandResult {
+    let flags = changes::list(client, ObjectKind::Flag)?;
+    let stored = flags.iter().find(|object| object.name == name);
+
+    if let Some(stored) = stored {
+        let flag: Flag = changes::value(stored)?;
+        flag.check_state(name, serde_json::from_value(body["state"].clone()).ok())?;
+        if let Some(off) = flag.off.as_deref().filter(|off| body["off"] != *off) {
+            changes::patch(&mut body, &FlagPatch::Off { off: Some(off) })?;
+            output.warn(describe_kill(name, off));
+        }
+    }
+
+    let change = changes::put(ObjectKind::Flag, name, stored.map(|object| object.revision), body);
+    changes::propose(client, vec![change], write, &format!("set flag {name} from a file"), output)
 }
 
 /// Fixes a flag to one variant, after showing the variant and who is affected.
@@ -264,6 +288,19 @@ impl Flag {
         let named = self.kill_variant.as_str().filter(|name| self.variants.contains_key(*name));
         let false_variant = self.variants.iter().find(|(_, value)| value.as_bool() == Some(false));
         named.or_else(|| false_variant.map(|(name, _)| name.as_str()))
+    }
+
+    /// Refuses to disable a killed flag, because a disabled flag does not serve the kill's variant.
+    fn check_state(&self, name: &str, wanted: Option<FlagState>) -> Result<(), Failure> {
+        let disables =
+            self.state == Some(FlagState::Enabled) && wanted == Some(FlagState::Disabled);
+        match &self.off {
+            Some(off) if disables => Err(Failure::new(format!(
+                "disabling would give applications their own fallback, so {}",
+                describe_kill(name, off)
+            ))),
+            _ => Ok(()),
+        }
     }
 
     fn require_variant(&self, variant: &str) -> Result<(), Failure> {

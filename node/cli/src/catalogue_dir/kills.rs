@@ -33,12 +33,15 @@ pub(crate) fn describe_held_kills(
     let held = present.iter().filter_map(|(id, found)| {
         let (name, variant) = (&id.name, killed_variant(id, &found.body)?);
         let differs = desired.objects.get(id).map_or(prune, |file| file.body["off"] != variant);
-        differs.then(|| {
-            format!(
-                "the flag {name} stays killed and gives {variant} to everybody: lift that with \
-                 `verdict admin flag kill {name} --undo`"
-            )
-        })
+        differs.then(|| describe_kill(name.as_str(), variant))
     });
     held.collect()
+}
+
+/// Returns the sentence about a kill that a change leaves in place.
+pub(crate) fn describe_kill(name: &str, variant: &str) -> String {
+    format!(
+        "the flag {name} stays killed and gives {variant} to everybody: lift that with \
+         `verdict admin flag kill {name} --undo`"
+    )
 }

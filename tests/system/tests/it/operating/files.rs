@@ -55,6 +55,29 @@ fn a_kill_holds_against_apply() {
     }
 }
 
+#[test]
+fn a_kill_holds_against_set_and_toggle() {
+    let node = Node::start(&[]);
+    kill_flag(&node);
+    write_files(&node.folder, &[("f.json", &flag("b").to_string())]);
+    let url = format!("http://{}", node.address);
+    let run_flag = |arguments: &[&str]| {
+        let line = [&["admin", "--url", url.as_str(), "flag"][..], arguments].concat();
+        crate::commands::run(&node.folder, KEY, &line)
+    };
+
+    let replaced = run_flag(&["set", "f", "--file", "f.json"]);
+    assert!(replaced.status.success(), "{replaced:?}");
+    let toggled = run_flag(&["toggle", "f"]);
+    assert!(String::from_utf8_lossy(&toggled.stderr).contains("f stays killed"), "{toggled:?}");
+
+    let stored = stored_flag(&node);
+    assert_eq!(
+        [&stored["state"], &stored["defaultVariant"], &stored["off"]],
+        ["ENABLED", "b", "c"]
+    );
+}
+
 /// Returns a command that runs the program after a script, with mounts of its own.
 fn with_mounts(folder: &Path, script: &str) -> Command {
     let mut command = Command::new("unshare");
