@@ -71,10 +71,20 @@ pub struct HoldArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<TimestampMs>,
     /// Duration, like 180d or 2w.
-    #[arg(long = "for", value_name = "TIME", value_parser = |text: &str| DurationMs::try_from(text.to_owned()))]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_hold_duration)]
     duration: Option<DurationMs>,
     #[command(flatten)]
     write: WriteArgs,
+}
+
+/// Parses the duration of a hold. It refuses `6m`, which is six minutes, because people mean months.
+fn parse_hold_duration(text: &str) -> Result<DurationMs, String> {
+    if text.strip_suffix('m').is_some_and(|number| number.parse::<u64>().is_ok()) {
+        return Err(
+            "`m` means minutes, not months: write days, such as 180d, or give --until".into()
+        );
+    }
+    DurationMs::try_from(text.to_owned())
 }
 
 /// Runs a command for units. A view that lacks records ends with [`EXIT_FAULTS`].

@@ -81,6 +81,8 @@ fn a_unit_is_shown_held_released_and_erased() {
         run(&node.folder, KEY, &[&line[..], options].concat()).status.code()
     };
     assert_eq!(hold_mistyped(&[]), Some(3));
+    let months = run(&node.folder, KEY, &["decisions", "hold", UNIT, "--for=6m", "--reason=r"]);
+    assert!(String::from_utf8_lossy(&months.stderr).contains("not months"), "{months:?}");
     assert_eq!(hold_mistyped(&["--accept=unit_unknown", "--why=w", "--dry-run"]), Some(0));
     assert_eq!(count(&node.get("/v1/holds").json(), "holds"), Some(0));
 
