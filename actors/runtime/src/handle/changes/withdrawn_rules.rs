@@ -12,6 +12,7 @@ use verdict_config::definition::{RolloutPhase, RuleDefinition, RuleSetDefinition
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::{Rollout, read_all, written_state};
 use verdict_consensus::{Catalogue, Change};
+use verdict_rules::syntax::{Node, NodeKind, Operator, parse_expression};
 
 /// The earlier versions of a flow's rules in which the search looks for a rollback.
 const VERSIONS_MAX: usize = 100;
@@ -204,7 +205,59 @@ fn list_rules(sets: BTreeMap<ObjectId, &[u8]>) -> Rules {
 /// Returns the fields that decide whom a rule hits, and with which effect. The typed rule has one
 /// spelling, so a default that a file writes out is no change.
 fn describe_effect(rule: &RuleDefinition) -> String {
-    let mut effect = json!([rule.when, rule.table, rule.flag, rule.then]);
+    let condition = rule.when.as_deref().map(normalise_condition);
+    let mut effect = json!([condition, rule.table, rule.flag, rule.then]);
     effect.sort_all_objects();
     effect.to_string()
+}
+
+/// Returns one spelling for conditions that differ only in spaces, brackets, or `50.0` for `50`.
+fn normalise_condition(text: &str) -> String {
+    let Ok(mut tree) = parse_expression(text) else { return text.to_owned() };
+    trim_compared_numbers(&mut tree);
+    tree.to_string()
+}
+
+/// Removes the zeros that end a compared number's fraction. In arithmetic, they can decide its type.
+fn trim_compared_numbers(node: &mut Node) {
+    use Operator::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
+
+    match &mut node.kind {
+        NodeKind::Number(text) if text.contains('.') && !text.contains(['e', 'E']) => {
+            let trimmed = text.trim_end_matches('0').trim_end_matches('.').to_owned();
+            *text = trimmed.into();
+        }
+        NodeKind::Not(inner) | NodeKind::Negate(inner) => trim_compared_numbers(inner),
+        NodeKind::And(parts) | NodeKind::Or(parts) => {
+            parts.iter_mut().for_each(trim_compared_numbers)
+        }
+        NodeKind::Binary(
+            Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual,
+            left,
+            right,
+        ) => {
+            trim_compared_numbers(left);
+            trim_compared_numbers(right);
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_spelling_of_a_condition_is_the_same_rule() {
+        let describe = |when: &str| {
+            let rule = json!({ "id": "r", "when": when, "then": { "outcome": "decline" } });
+            describe_effect(&serde_json::from_value(rule).unwrap())
+        };
+
+        for spelling in ["(amount > 50)", "amount>50", "amount > 50.0"] {
+            assert_eq!(describe(spelling), describe("amount > 50"));
+        }
+        assert_ne!(describe("amount > 500"), describe("amount > 50"));
+        assert_ne!(describe("count / 2.0 > 1"), describe("count / 2 > 1"));
+    }
 }
