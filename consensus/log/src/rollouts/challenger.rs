@@ -86,9 +86,19 @@ pub fn restored_challengers(catalogue: &Catalogue, set: &ChangeSet) -> BTreeMap<
         let change = set.changes.iter().find(|it| targets.contains(&(it.kind, &*it.name)))?;
         let (hash, object) = (identity(&after, &rollout), change.object().ok()?);
         let is_restored = withdrawn.contains(&hash) && hash != identity(&before, &rollout);
-        is_restored.then(|| (rollout.rollout.clone(), object))
+        is_restored.then_some((rollout, object))
     });
-    restored.collect()
+    let mut restored: Vec<_> = restored.collect();
+
+    // All rollouts of the same objects match. The one that tested these values may be deleted.
+    let has_tested = |rollout: &RolloutDefinition| {
+        edits_of(&catalogue.objects, rollout)
+            .is_ok_and(|own| identity(&own, rollout) == identity(&after, rollout))
+    };
+    if restored.iter().any(|(rollout, _)| has_tested(rollout)) {
+        restored.retain(|(rollout, _)| has_tested(rollout));
+    }
+    restored.into_iter().map(|(rollout, object)| (rollout.rollout, object)).collect()
 }
 
 /// Returns the models that the rollout's objects name on one side: the champion's or the challenger's.

@@ -138,6 +138,29 @@ fn harm_that_a_rollout_has_proven_is_neither_forced_nor_brought_back() {
 }
 
 #[test]
+fn a_refusal_names_only_the_rollout_that_tested_the_challenger() {
+    let shop = Shop::open(&["eu"], "");
+    let steps = json!([{ "share": 50, "samples_min": 1_000_000 }]);
+    let mut milder = stricter();
+    milder["body"]["rules"][0]["when"] = json!("amount > 101");
+    for (key, challenger) in [("milder", milder), ("r", stricter())] {
+        shop.roll_out(key, json!({ "changes": [challenger], "steps": steps }));
+        shop.pay_until(key, SMALL, "canary");
+        shop.verb(0, &format!("{key}:abort"));
+    }
+
+    let changes = json!({ "changes": [put("rule_set", "limits", &stricter()["body"])] });
+    let faults = send(&shop.cluster, 0, "/v1/changes", changes).body["faults"].to_string();
+    assert!(faults.contains("rollout r withdrew") && !faults.contains("milder"), "{faults}");
+
+    let revision = shop.get(0, "/v1/history?limit=1")["entries"][0]["revision"].clone();
+    let rollback =
+        json!({ "to_revision": revision, "objects": [{ "kind": "rollout", "name": "r" }] });
+    let refused = send(&shop.cluster, 0, "/v1/rollback", rollback).body.to_string();
+    assert!(refused.contains("verdict admin rollout abort"), "{refused}");
+}
+
+#[test]
 fn a_rollback_by_hand_names_the_withdrawn_challenger_that_it_restores() {
     let shop = Shop::open(&["eu"], "");
     shop.roll_out("r", json!({ "changes": [stricter()], "steps": [quick(50)] }));

@@ -44,7 +44,9 @@ impl Kind for RolloutDefinition {
         has_exact_numbers: true,
         creation_order: 9,
         file: Some(FileSpelling { folder: "rollouts", format: FileFormat::Yaml }),
-        restoration: Restoration::Never("would start again: abort it, or put the value yourself"),
+        restoration: Restoration::Never(
+            "is not rolled back: to end it, use `verdict admin rollout abort`",
+        ),
         example: (
             "risk-2",
             r#"{"rollout":"risk-2","draft":true,"flow":"payment","aliases":{"champion":"risk-2"}}"#,
