@@ -21,6 +21,11 @@ pub(crate) fn hold_kill(id: &ObjectId, wanted: &Json, present: &Json) -> Option<
     let variant = killed_variant(id, present).filter(|variant| wanted["off"] != *variant)?;
     let mut held = wanted.as_object()?.clone();
     held.insert("off".to_owned(), variant.into());
+
+    // A disabled flag would not serve the kill's variant.
+    if present["state"] == "ENABLED" {
+        held.insert("state".to_owned(), present["state"].clone());
+    }
     Some(held.into())
 }
 
@@ -44,4 +49,21 @@ pub(crate) fn describe_kill(name: &str, variant: &str) -> String {
         "the flag {name} stays killed and gives {variant} to everybody: lift that with \
          `verdict admin flag kill {name} --undo`"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use verdict_config::ObjectName;
+
+    use super::*;
+
+    #[test]
+    fn a_file_that_disables_a_killed_flag_leaves_it_enabled() {
+        let name = ObjectName::new(ObjectKind::Flag, "model-on").unwrap();
+        let id = ObjectId { kind: ObjectKind::Flag, name };
+        let killed = json!({ "state": "ENABLED", "off": "off" });
+
+        assert_eq!(hold_kill(&id, &json!({ "state": "DISABLED" }), &killed), Some(killed));
+    }
 }
