@@ -23,7 +23,7 @@ const FOUND_MAX: usize = 500;
 /// The amount of a decision that has none, so that its expected loss is its risk in percent.
 const AMOUNT_DEFAULT: f64 = 100.0;
 /// One of so many confident answers is audited, while the daily number allows it.
-const AUDIT_ONE_IN: u32 = 20;
+const AUDIT_ONE_IN: u32 = 10;
 
 /// The decisions of a flow that need a person.
 #[derive(Debug, Clone, Serialize, Deserialize)]
