@@ -50,7 +50,7 @@ pub use error::DriftError;
 pub use html::html;
 pub use judgement::Thresholds;
 pub use profile::{ColumnProfile, Profile};
-pub use recent::{Alarm, InputProblems, LONG_ROWS, LiveRow, RecentRows, SHORT_ROWS};
+pub use recent::{Alarm, InputProblems, LONG_ROWS, LiveRow, NewClasses, RecentRows, SHORT_ROWS};
 pub use reference::{Reference, ReferenceSource};
 pub use report::{
     Baseline, Bin, DriftReport, FeatureDrift, FeatureKind, Finding, FurtherMeasures, JointTest,

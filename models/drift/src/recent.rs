@@ -14,6 +14,7 @@ use verdict_config::model::{ModelScores, ModelValue};
 use crate::{Accumulator, Reference};
 pub use alarm::{Alarm, InputProblems};
 use examples::RowNote;
+pub use new_texts::NewClasses;
 
 /// The rows of the short span, which finds a broken text. Fewer rows are not judged.
 pub const SHORT_ROWS: u64 = 100;

@@ -12,6 +12,7 @@ use verdict_labels::enforcement::unenforced_note;
 
 use crate::class_accuracy::{accuracy_of, loss_of};
 use crate::ledger::Ledger;
+use crate::new_classes::find_new_classes;
 use crate::report::{
     Breakdown, DECLINED_WITH_CHARGEBACK, DECLINED_WITHOUT_LABEL, FlagMeasures, FlowMonitoring,
     LossMeasure, Measures, ModelHealth, ModelMonitoring, MonitoredWindow, MonitoringCoverage,
@@ -200,7 +201,7 @@ impl Gathered {
         };
         report.detections.sort_by_key(|detection| detection.at);
         self.add_drift(&mut report, &model.reference);
-        self.add_alarm(&mut report, &model.reference);
+        self.add_alarm(&mut report, model);
         report.health.rows = self.rows_since_restart(&report, &model.reference);
         report.health = self.health(&report, model);
         report
@@ -254,7 +255,7 @@ impl Gathered {
     }
 
     /// Judges the newest rows, unless all of them are older than the windows that nodes keep.
-    fn add_alarm(&self, report: &mut ModelMonitoring, reference: &Reference) {
+    fn add_alarm(&self, report: &mut ModelMonitoring, model: &ReportedModel) {
         let Query { until, window_ms, .. } = self.query;
         let kept_ms = window_ms.saturating_mul(self.settings.windows.into());
         if self.recent.last_at().is_none_or(|at| until.0.saturating_sub(at.0) > kept_ms) {
@@ -266,7 +267,11 @@ impl Gathered {
         let windows: Vec<_> = windows.filter_map(|(_, drift)| drift.rows.as_ref()).collect();
         let level = LOOK_INTERVAL_MS / self.settings.false_alarm_interval_ms as f64;
         let false_discovery_rate = level.min(Thresholds::default().false_discovery_rate);
-        let alarm = self.recent.judge(reference, &windows, &Thresholds { false_discovery_rate });
+        let thresholds = Thresholds { false_discovery_rate };
+
+        let newest_first: Vec<&Statistics> = self.sums.windows.values().rev().collect();
+        let new_classes = find_new_classes(&newest_first, model.classes.len());
+        let alarm = self.recent.judge(&model.reference, &windows, new_classes, &thresholds);
         let Some(alarm) = alarm else { return };
 
         report.drift_alarm = Some(if !alarm.proven.drifted.is_empty() {

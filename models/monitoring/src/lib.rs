@@ -29,6 +29,7 @@ mod gathered;
 mod health;
 mod ledger;
 mod measures;
+mod new_classes;
 pub mod readiness;
 pub mod report;
 mod sampler;

@@ -208,7 +208,7 @@ impl LabelSums {
         self.classes.iter().filter(|(class, _)| *class < AMOUNT_BINS)
     }
 
-    fn bin(&self, wanted: u16) -> [u64; 3] {
+    pub fn bin(&self, wanted: u16) -> [u64; 3] {
         let found = self.classes.iter().rfind(|(number, _)| *number == wanted);
         found.map_or([0; 3], |(_, sums)| *sums)
     }

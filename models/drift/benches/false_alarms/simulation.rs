@@ -85,7 +85,7 @@ pub fn quiet(sizes: [usize; 2], seeds: u64, windows: u64) -> FalseAlarms {
             let report = compare(&reference, &window, &Thresholds::default()).unwrap();
             // Neighbouring judgements share most of their rows.
             let alarm =
-                number.is_multiple_of(4).then(|| recent.judge(&reference, &[&window], &LIVE));
+                number.is_multiple_of(4).then(|| recent.judge(&reference, &[&window], None, &LIVE));
             let proven = alarm.flatten().map(|alarm| alarm.proven).unwrap_or_default();
 
             let is_serious = report.quality.iter().any(|finding| finding.serious);

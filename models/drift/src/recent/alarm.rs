@@ -11,7 +11,7 @@
 use verdict_config::model::ModelRow;
 
 use super::examples::{ColumnNotes, TextNote};
-use super::new_texts::{Shift, Signs};
+use super::new_texts::{NewClasses, Shift, Signs};
 use super::{LONG_ROWS, RecentRows, SHORT_ROWS};
 use crate::quality::{Check, Shortening};
 use crate::report::percent;
@@ -105,6 +105,7 @@ impl RecentRows {
         &self,
         reference: &Reference,
         windows: &[&Accumulator],
+        new_classes: Option<NewClasses>,
         thresholds: &Thresholds,
     ) -> Option<Alarm> {
         let newest = |rows| {
@@ -117,6 +118,7 @@ impl RecentRows {
             short: newest(SHORT_ROWS)?,
             long: newest(LONG_ROWS).filter(|span| !span.report.features.is_empty())?,
             windows: Span::new(reference, windows.iter().copied(), thresholds),
+            new_classes,
         };
 
         Some(Alarm {
@@ -161,6 +163,7 @@ struct Evidence<'a> {
     short: Span,
     long: Span,
     windows: Option<Span>,
+    new_classes: Option<NewClasses>,
 }
 
 impl Evidence<'_> {
@@ -293,7 +296,7 @@ impl Evidence<'_> {
                 continue;
             }
             let words = Shift::of_unknown_words(self.reference, rows, position);
-            let signs = Signs { words, unsure };
+            let signs = Signs { words, unsure, classes: self.new_classes };
             if let Some(finding) = signs.finding(&series.name, strictness) {
                 let examples = ColumnNotes::new(&self.recent.notes, position).least_familiar();
                 findings.push(Finding { examples, ..finding });

@@ -1,7 +1,8 @@
 //! The test for new kinds of text: they have more unknown words, and a classifier is less sure of them.
 //!
 //! Each sign alone can be weak. A new trade may use familiar words, and a reference often has the
-//! scores of only a hundred rows. So the test also accepts the sum of both.
+//! scores of only a hundred rows. So the test also accepts the sum of both. Labels of a class that
+//! the model lacks are a third sign, which needs no reference.
 
 use crate::error::total;
 use crate::report::percent;
@@ -74,10 +75,22 @@ impl Shift {
     }
 }
 
-/// The two signs for one text column.
+/// The recent labels that name a class which the model lacks.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct NewClasses {
+    /// Their share of all labels.
+    pub label_share: f64,
+    /// Their share of all rows, with or without a label.
+    pub row_share: f64,
+    /// The evidence as a multiple of its bound. From 1 on, it is a proof.
+    pub strength: f64,
+}
+
+/// The signs for one text column.
 pub struct Signs {
     pub words: Option<Shift>,
     pub unsure: Option<Shift>,
+    pub classes: Option<NewClasses>,
 }
 
 impl Signs {
@@ -92,18 +105,27 @@ impl Signs {
         let is_proven = (has_new_words && (is_sum_proof || errors(self.words) >= WORDS_ERRORS_MIN))
             || (is_unsure && (is_sum_proof || errors(self.unsure) >= UNSURE_ERRORS_MIN));
 
-        is_proven.then(|| Finding {
+        let classes = self.classes.filter(|classes| classes.strength >= strictness);
+        let labelled_share = classes.map_or(0.0, |classes| classes.row_share);
+
+        (is_proven || classes.is_some()).then(|| Finding {
             column: column.to_owned(),
             problem: Problem::NewTexts,
-            share: rise(self.words).max(rise(self.unsure)),
+            share: rise(self.words).max(rise(self.unsure)).max(labelled_share),
             serious: true,
-            message: self.describe(),
+            message: self.describe(classes),
             examples: Vec::new(),
         })
     }
 
-    fn describe(&self) -> String {
+    fn describe(&self, classes: Option<NewClasses>) -> String {
         let mut parts = Vec::new();
+        if let Some(NewClasses { label_share, .. }) = classes {
+            parts.push(format!(
+                "{} of labels name a class that the model lacks",
+                percent(label_share)
+            ));
+        }
         for (sign, name) in [(self.words, "unknown words"), (self.unsure, "unsure answers")] {
             if let Some(Shift { before, now, .. }) = sign {
                 parts.push(format!("{name} {} (reference {})", percent(now), percent(before)));

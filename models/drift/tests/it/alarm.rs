@@ -78,7 +78,7 @@ impl Cluster {
     fn judge(&self, windows: &[&Accumulator]) -> Option<Alarm> {
         let mut all = RecentRows::default();
         self.nodes.iter().for_each(|node| all.merge(node));
-        all.judge(&self.reference, windows, &LIVE)
+        all.judge(&self.reference, windows, None, &LIVE)
     }
 
     fn proven(&self) -> InputProblems {
@@ -255,7 +255,7 @@ fn the_rows_are_bounded_and_those_of_another_reference_are_left_out() {
     }
 
     let stored = RecentRows::deserialize(json!(cluster.nodes[0])).unwrap();
-    assert_eq!(stored.judge(&reference(&columns(), &rows(1, 100)), &[], &LIVE), None);
+    assert_eq!(stored.judge(&reference(&columns(), &rows(1, 100)), &[], None, &LIVE), None);
 }
 
 #[test]

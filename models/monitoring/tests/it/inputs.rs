@@ -10,7 +10,8 @@ use verdict_config::time::DAY_MS;
 use verdict_drift::{LiveRow, Profile, Reference};
 use verdict_monitoring::report::ModelMonitoring;
 use verdict_monitoring::{
-    Counts, Gathered, ModelKey, Name, Query, ReportScope, ReportedModel, Summary, Usage, Windows,
+    Counts, Gathered, Label, ModelKey, Name, Query, ReportScope, ReportedModel, Summary, Target,
+    Usage, Windows,
 };
 
 const SHORTER: &str = "note: texts are shorter, as if truncated";
@@ -72,6 +73,17 @@ impl Node {
         }
     }
 
+    /// Adds labels of the class at a position.
+    fn label(&mut self, count: usize, actual: usize, weight: i64) {
+        let target = Target::Class { predicted: 0, actual, squared_error: 0.0 };
+        let label = Label { weight, score: None, target, delay_ms: None, cost: None, amount: None };
+        let flow: Name = "verify".into();
+        let series = self.windows.at(self.now).model(&self.model.key, &flow).unwrap();
+        for _ in 0..count {
+            series.add_label(&label, &[]);
+        }
+    }
+
     fn report(&self) -> ModelMonitoring {
         let settings = MonitoringSettings::default();
         let query = Query::new(self.model.subject(), ReportScope::default(), &settings, self.now);
@@ -110,6 +122,38 @@ fn a_sensitive_text_is_named_as_absent_empty_or_shorter_and_leaves_only_sums() {
         assert!(!format!("{report:?}{:?}", node.windows).contains("secret"));
         assert!(!format!("{:?}", node.windows).contains("characters"), "no decision has a length");
     }
+}
+
+#[test]
+fn many_labels_of_a_class_that_the_model_lacks_name_new_kinds_of_text() {
+    const KNOWN: usize = 1;
+    const NEW: usize = 3;
+    let reviewed = |rows, known_labels, new_labels| {
+        let classes = vec!["retail".into(), "food".into(), "travel".into()];
+        let mut node = Node::new(ReportedModel { classes, ..version(1) });
+        node.send(rows, ModelValue::Text);
+        node.label(known_labels, KNOWN, 1);
+        node.label(new_labels, NEW, 1);
+        node
+    };
+    let alert = |node: &Node| node.report().health.input_conditions()[0].summary(None);
+
+    let mut node = reviewed(900, 100, 130);
+    assert_eq!(alert(&node).as_deref(), Some(NEW_KINDS));
+    let report = node.report();
+    assert!(report.health.quality[0].message.contains("56.5 % of labels"), "{report:?}");
+
+    node.now.0 += DAY_MS;
+    node.send(100, ModelValue::Text);
+    assert_eq!(alert(&node).as_deref(), Some(NEW_KINDS), "the newest rows have no labels yet");
+
+    assert_eq!(alert(&reviewed(900, 850, 50)), None, "mistyped codes");
+    assert_eq!(alert(&reviewed(2_000, 10, 25)), None, "rare classes");
+
+    let mut few = reviewed(200, 10, 15);
+    assert_eq!(alert(&few), None, "few labels");
+    few.label(1, NEW, 50);
+    assert_eq!(alert(&few), None, "one label that represents many");
 }
 
 #[test]

@@ -156,7 +156,7 @@ mod tests {
                 let values = [ModelValue::Text(description)];
                 recent.observe(&reference, &LiveRow { values: &values, ..LiveRow::default() });
             }
-            recent.judge(&reference, &[], &Thresholds::default()).unwrap().proven
+            recent.judge(&reference, &[], None, &Thresholds::default()).unwrap().proven
         };
 
         assert_ne!(problems(None), InputProblems::default());
