@@ -1,5 +1,6 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
+mod classes;
 mod failing_tests;
 mod flags;
 mod harms;

@@ -22,6 +22,7 @@ use verdict_rules::Phase;
 use verdict_supervision::clock;
 
 use super::Proposal;
+use super::classes::find_missing_classes;
 use super::flags::find_dropped_flags;
 use super::withdrawn_rules::find_withdrawn_rules;
 use crate::core::RuntimeCore;
@@ -272,11 +273,8 @@ fn find_in_state(
             add("no_effect", "models".to_owned(), message.to_owned());
         }
 
-        if let Some(old) = before.flows.get(name) {
-            for message in served.flow.find_missing_classes(&state.flags, &old.flow, &before.flags)
-            {
-                add("class_missing", "classify.model".to_owned(), message);
-            }
+        for message in find_missing_classes(name, state, before) {
+            add("class_missing", "classify.model".to_owned(), message);
         }
 
         for model in young_models(core, served, state, before) {

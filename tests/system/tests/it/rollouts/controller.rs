@@ -263,6 +263,51 @@ fn rollouts_of_flags_without_a_flow_complete_side_by_side() {
 }
 
 #[test]
+#[ignore = "long: trains two models"]
+fn a_classifier_loses_a_class_only_by_an_acceptance_or_a_rollback() {
+    let shop = Shop::open(&["eu"], "");
+    let cluster = &shop.cluster;
+    let path = |name: &str| cluster.folder.path().join(name).display().to_string();
+    let data = path("rows.csv");
+    let classes = ["farm", "shop", "clinic"];
+    for (model, classes) in [("narrow", &classes[..2]), ("wide", &classes[..])] {
+        let rows = classes.iter().cycle().take(200).enumerate();
+        let rows: String = rows.map(|(row, class)| format!("{class} {row},{class}\n")).collect();
+        std::fs::write(&data, format!("text,code\n{rows}")).unwrap();
+
+        let out = path(model);
+        let train = "train --label code --text text --network bag".split(' ');
+        run(cluster, &Vec::from_iter(train.chain(["--data", &data, "--out", &out])));
+        run(cluster, &["model", "push", &out, "--name", model]);
+    }
+
+    let alias = |model: &str| put("alias", "sector", &json!({ "model": model }));
+    let flow = |model: &str| {
+        let body = json!({ "flow": "verify", "fields": { "text": { "type": "string" } },
+            "classify": { "scheme": "sector", "model": model } });
+        put("flow", "verify", &body)
+    };
+    let first = change(cluster, &[alias("narrow"), flow("sector")]);
+    change(cluster, &[alias("wide")]);
+
+    let push = put("model", "wide", &shop.get(0, "/v1/objects/model/narrow")["body"]);
+    let rollout = json!({ "rollout": "r", "flow": "verify", "aliases": { "sector": "narrow" } });
+    for losing in [push, alias("narrow"), flow("narrow"), put("rollout", "r", &rollout)] {
+        let mut request = json!({ "changes": [losing], "dry_run": true });
+        let refused = send(cluster, 0, "/v1/changes", request.clone()).body;
+        let message = refused["faults"][0]["message"].as_str().unwrap_or_default();
+        assert!(message.starts_with("class_missing") && message.contains("clinic"), "{refused}");
+
+        request["accept"] = json!(["class_missing"]);
+        let accepted = send(cluster, 0, "/v1/changes", request);
+        assert_eq!(accepted.status, 200, "{}", accepted.body);
+    }
+
+    let restored = send(cluster, 0, "/v1/rollback", json!({ "to_revision": first }));
+    assert_eq!(restored.status, 200, "{}", restored.body);
+}
+
+#[test]
 #[ignore = "long: thousands of decisions"]
 fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
     let shop = Shop::open(&["eu"], "");
