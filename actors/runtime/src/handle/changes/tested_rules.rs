@@ -307,6 +307,11 @@ fn split_into_parts(kind: ObjectKind, value: &Json) -> Parts {
 
 /// Like [`split_into_parts`], without notes for people and tests.
 fn effective_parts(kind: ObjectKind, value: &Json) -> Parts {
+    // A model is one edit. Two different models can share fields, such as their network.
+    if kind == ObjectKind::Model {
+        return Parts::from([("content_hash".to_owned(), value["content_hash"].to_string())]);
+    }
+
     if kind == ObjectKind::RuleSet {
         let to_part = |rule: &Json| {
             let mut effect: Json =
@@ -326,4 +331,23 @@ fn effective_parts(kind: ObjectKind, value: &Json) -> Parts {
 
 fn parse(text: Option<&[u8]>) -> Json {
     text.and_then(|text| serde_json::from_slice(text).ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn two_models_with_one_network_share_no_edit() {
+        let describe = |hash: &str| {
+            let model = json!({ "content_hash": hash, "manifest": { "network": "ngram_mlp" } });
+            effective_parts(ObjectKind::Model, &model)
+        };
+
+        let (original, challenger) = (describe("a"), describe("b"));
+        assert!(!challenger.is_empty());
+        assert!(challenger.iter().all(|(part, value)| original.get(part) != Some(value)));
+    }
 }
