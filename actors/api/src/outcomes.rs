@@ -170,7 +170,7 @@ pub struct ErasedUnit {
     pub unit: String,
     /// Whether the unit's data is unreadable on every node.
     pub erased: bool,
-    /// Whether any data of the unit existed on the nodes that responded.
+    /// Whether a node that responded had a key or a decision of the unit. Rows of tables do not count.
     pub found: bool,
     /// Nodes that are away. Each erases the unit as soon as it reaches the others again.
     pub pending: Vec<u64>,

@@ -24,7 +24,7 @@ use crate::handle::Incoming;
 /// Result of an erasure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErasureResult {
-    /// Whether any data of the unit existed.
+    /// Whether a journal had a key or a decision of the unit. Rows of tables do not count.
     pub found: bool,
     /// Members that are away.
     pub pending: Vec<u64>,
