@@ -3,6 +3,7 @@
 //! The model is trained before any other file is written. So a failed training leaves no flow without
 //! its model, and the suite gets its limit from the model's result.
 
+mod classes;
 mod columns;
 mod examples;
 mod files;
@@ -101,6 +102,10 @@ impl Classifier {
                 "Rows without a text or a class are left out: {}.",
                 examples.skipped
             ));
+        }
+        if !examples.placeholders.is_empty() {
+            let words: Vec<&str> = examples.placeholders.iter().map(String::as_str).collect();
+            output.note(format!("These cells count as no class: `{}`.", words.join("`, `")));
         }
         Ok(Some(Self { dir, name, encoder: texts.encoder.clone(), columns, examples }))
     }

@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use verdict_config::cell::{ColumnRole, guess_role, is_missing, name_words};
+use verdict_config::cell::{ColumnRole, guess_role, is_missing, name_words, without_point_zero};
 use verdict_config::csv::CsvText;
 use verdict_history_files::description::Description;
 use verdict_history_files::guess;
@@ -25,6 +25,11 @@ const PERSONAL_WORDS: [&str; 10] = [
 ];
 /// The name of the unit's field, unless the table has a column for it.
 const UNIT_FIELD: &str = "id";
+/// The words in the name of a column that identifies a business or customer.
+const UNIT_WORDS: [&str; 16] = [
+    "merchant", "mid", "business", "company", "firm", "customer", "client", "seller", "vendor",
+    "supplier", "shop", "store", "id", "number", "no", "ref",
+];
 
 /// A column of the table, and the name that it has in the catalogue.
 #[derive(Clone)]
@@ -63,7 +68,7 @@ pub(super) fn has_texts(reader: &mut TableReader, label: &str) -> Result<bool, F
     let classes = values(&sample, &label);
     let [_, positives] = reader.evidence(&label.name).labels;
     let has_classes = positives == 0
-        && classes.len() * 10 >= sample.rows.len() * 9
+        && classes.len() * 2 > sample.rows.len()
         && count_distinct(&classes) >= DATED_CLASSES_MIN;
 
     Ok((has_classes || !has_times) && !guess_texts(&sample, &columns, &label).is_empty())
@@ -99,12 +104,10 @@ impl Columns {
 
         let is_text = |column: &Column| texts.iter().any(|text| text.position == column.position);
         let is_free = |column: &&Column| !is_text(column) && column.position != label.position;
-        let is_id = |column: &&Column| {
-            column.field == UNIT_FIELD || role(table, column) == Some(ColumnRole::Id)
-        };
+        let free: Vec<&Column> = all.iter().filter(is_free).collect();
         let unit = match unit {
             Some(name) => Some(find(&all, name)?),
-            None => all.iter().filter(is_free).find(is_id).cloned(),
+            None => guess_unit(table, &free),
         };
         let unit_field = unit.as_ref().map_or(UNIT_FIELD, |unit| unit.field.as_str()).to_owned();
 
@@ -162,6 +165,42 @@ fn count_distinct(values: &[&str]) -> usize {
     values.iter().collect::<HashSet<_>>().len()
 }
 
+/// Returns the column that identifies a business. A name says more than the form of the cells.
+fn guess_unit(table: &CsvText, columns: &[&Column]) -> Option<Column> {
+    let find = |fits: fn(&CsvText, &Column) -> bool| {
+        columns.iter().copied().find(|column| fits(table, column)).cloned()
+    };
+    find(is_named_as_unit)
+        .or_else(|| find(|table, column| role(table, column) == Some(ColumnRole::Id)))
+        .or_else(|| find(has_ascending_numbers))
+}
+
+/// Returns whether a column is `id`, or has a name such as `merchant` and codes that hardly repeat.
+fn is_named_as_unit(table: &CsvText, column: &Column) -> bool {
+    if column.field == UNIT_FIELD {
+        return true;
+    }
+
+    let cells = values(table, column);
+    let is_code = |cell: &&str| cell.bytes().any(|byte| byte.is_ascii_digit()) && !is_phrase(cell);
+    field_name(&column.name).split('_').all(|word| UNIT_WORDS.contains(&word))
+        && cells.iter().all(is_code)
+        && count_distinct(&cells) * 10 > cells.len() * 9
+}
+
+/// Returns whether each row has a larger whole number than the row before. An amount or a phone
+/// number can be unique too, but an export is rarely in its order.
+fn has_ascending_numbers(table: &CsvText, column: &Column) -> bool {
+    let parse = |cell: &str| without_point_zero(cell.trim()).parse::<u64>().ok();
+    let numbers: Option<Vec<u64>> = table.cells(column.position).map(parse).collect();
+    let is_ascending = numbers.is_some_and(|numbers| numbers.is_sorted_by(|one, next| one < next));
+    is_ascending && !is_personal(column) && role(table, column).is_none()
+}
+
+fn is_personal(column: &Column) -> bool {
+    name_words(&column.name).iter().any(|word| PERSONAL_WORDS.contains(&word.as_str()))
+}
+
 /// Returns whether a cell has several words, or is in a script that needs no spaces.
 fn is_phrase(cell: &str) -> bool {
     let words = cell.split_whitespace().filter(|word| word.contains(char::is_alphabetic));
@@ -175,10 +214,8 @@ fn guess_texts(table: &CsvText, columns: &[Column], label: &Column) -> Vec<Colum
     for column in columns.iter().filter(|column| column.position != label.position) {
         let cells = values(table, column);
         let phrases = cells.iter().filter(|cell| is_phrase(cell)).count();
-        let words = name_words(&column.name);
-        let is_personal = words.iter().any(|word| PERSONAL_WORDS.contains(&word.as_str()));
 
-        if phrases * 2 > cells.len() && !is_personal && role(table, column).is_none() {
+        if phrases * 2 > cells.len() && !is_personal(column) && role(table, column).is_none() {
             candidates.push((count_distinct(&cells), column));
         }
     }
@@ -221,6 +258,38 @@ mod tests {
         let named = Columns::choose(&table, "label", &["name".to_owned()], Some("code")).unwrap();
         assert_eq!(named.header(), ["name", "label", "code"]);
         assert!(Columns::choose(&table, "sector", &[], None).is_err());
+    }
+
+    #[test]
+    fn a_column_of_unique_numbers_is_the_unit() {
+        let find_unit = |name: &str, number: fn(usize) -> usize| {
+            let row = |row: usize| format!("{},sells the goods {row},c{}", number(row), row % 3);
+            let table = open(&format!("{name},text,class"), row).read_all(100).unwrap();
+            Columns::choose(&table, "class", &[], None).unwrap().unit_field
+        };
+        let ascending: fn(usize) -> usize = |row| 10_000 + 7 * row;
+        let shuffled: fn(usize) -> usize = |row| 10_000 + 37 * row % 61;
+
+        assert_eq!(find_unit("merchant", shuffled), "merchant");
+        assert_eq!(find_unit("Merchant", shuffled), "Merchant");
+        assert_eq!(find_unit("crn", ascending), "crn");
+        assert_eq!(find_unit("revenue", shuffled), "id");
+        assert_eq!(find_unit("phone", ascending), "id");
+        assert_eq!(find_unit("store", |row| row % 5), "id");
+    }
+
+    #[test]
+    fn a_dated_table_needs_a_class_in_most_rows() {
+        let check = |labelled_of_five: usize| {
+            let row = |row: usize| {
+                let is_labelled = row % 5 < labelled_of_five;
+                let class = if is_labelled { format!("c{}", row % 7) } else { String::new() };
+                format!("2026-01-02T10:00:00Z,sells the goods {row},{class}")
+            };
+            has_texts(&mut open("time,text,class", row), "class").unwrap()
+        };
+        assert!(check(4));
+        assert!(!check(1));
     }
 
     #[test]

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
+use verdict_config::cell::SpellingEvidence;
 use verdict_config::csv::{CsvRow, CsvText};
 use verdict_config::personal;
 
+use super::classes::name_classes;
 use super::columns::Columns;
 use crate::Failure;
 
@@ -31,6 +33,8 @@ pub(super) struct Examples {
     pub test: Vec<Example>,
     /// The number of rows without a text or a class.
     pub skipped: usize,
+    /// The words such as `TBD` that stand in place of a class.
+    pub placeholders: BTreeSet<String>,
     /// The position of the class in an example. The texts come before it.
     class_cell: usize,
 }
@@ -41,6 +45,11 @@ impl Examples {
         let class_cell = columns.texts.len();
         let mut rows: Vec<Example> =
             table.rows.iter().map(|row| read_example(row, columns)).collect();
+        let placeholders = unify_classes(&mut rows, class_cell);
+        if columns.unit.is_some() {
+            unify_ids(&mut rows, class_cell + 1);
+        }
+
         rows.retain(|row| {
             !row[class_cell].is_empty() && row[..class_cell].iter().any(|text| !text.is_empty())
         });
@@ -65,7 +74,7 @@ impl Examples {
                 columns.label.name
             )));
         }
-        Ok(Self { training, test, skipped, class_cell })
+        Ok(Self { training, test, skipped, placeholders, class_cell })
     }
 
     /// Returns the training rows that fit into a table of the catalogue, with every class.
@@ -105,6 +114,31 @@ impl Examples {
 
     pub fn any_class(&self) -> &str {
         self.training.first().map_or("", |row| &row[self.class_cell])
+    }
+}
+
+/// Gives each class one spelling, and empties the cells that name no class. Returns their words.
+fn unify_classes(rows: &mut [Example], cell: usize) -> BTreeSet<String> {
+    let classes = name_classes(rows.iter().map(|row| row[cell].as_str()));
+    let mut placeholders = BTreeSet::new();
+    for row in rows {
+        let written = std::mem::take(&mut row[cell]);
+        if let Some(class) = classes.get(&written) {
+            row[cell].clone_from(class);
+        } else if !written.is_empty() {
+            placeholders.insert(written);
+        }
+    }
+    placeholders
+}
+
+/// Writes each id as an application sends it, so that an erasure of `17` finds the row of `17.0`.
+fn unify_ids(rows: &mut [Example], cell: usize) {
+    let mut evidence = SpellingEvidence::default();
+    rows.iter().for_each(|row| evidence.add(&row[cell]));
+    for row in rows {
+        let id = evidence.key(&row[cell]).unwrap_or_default().to_owned();
+        row[cell] = id;
     }
 }
 
@@ -151,5 +185,25 @@ mod tests {
         let rare = examples.training.iter().find(|row| row[1] == "rare").unwrap();
         assert_eq!(rare[0], "write to [redacted]@example.com");
         assert_eq!(examples.find_keyword(), Some(("wheat".to_owned(), "farm")));
+    }
+
+    #[test]
+    fn an_untidy_file_gives_the_rows_of_the_clean_file() {
+        let split = |classes: [&str; 5], id_ending: &str| {
+            let mut text = "id,text,class\n".to_owned();
+            for row in 0..100 {
+                text += &format!("{row}{id_ending},sells the goods {row},{}\n", classes[row % 5]);
+            }
+            let table = read_csv(text.as_bytes(), &CsvOptions::default()).unwrap();
+            let columns = Columns::choose(&table, "class", &[], None).unwrap();
+            let examples = Examples::split(&table, &columns).unwrap();
+            (examples.training, examples.test)
+        };
+
+        let typed = split(["Retail", "Retail ", "retail", "TBD", "Farm"], "");
+        assert_eq!(typed, split(["Retail", "Retail", "Retail", "", "Farm"], ""));
+
+        let saved = split(["54.0", "54.0", "31.0", "nan", "11.0"], ".0");
+        assert_eq!(saved, split(["54", "54", "31", "", "11"], ""));
     }
 }
