@@ -5,6 +5,7 @@ mod abstention;
 mod arguments;
 mod card;
 mod checkpoints;
+mod codes;
 mod detection;
 mod heads;
 mod history;
@@ -269,6 +270,7 @@ fn read_examples(
         (dataset, None)
     };
     arguments.networks.apply(&mut options)?;
+    codes::remove_point_zero(&mut dataset, &mut options);
 
     unsafe_columns::remove_personal(&mut dataset, &options);
     let exceptions = unsafe_columns::Exceptions {

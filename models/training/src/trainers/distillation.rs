@@ -114,9 +114,15 @@ impl Teacher {
         self.columns().iter().map(find).collect()
     }
 
+    /// Returns the labels of the model.
+    #[must_use]
+    pub fn labels(&self) -> &[String] {
+        &self.model.manifest().labels
+    }
+
     /// Returns the position of each label of the data among the teacher's.
     fn find_labels(&self, labels: &[String]) -> Result<Vec<usize>, NeuralError> {
-        let known = &self.model.manifest().labels;
+        let known = self.labels();
         let find = |label: &String| {
             known.iter().position(|name| name == label).ok_or_else(|| {
                 NeuralError::training(format!(
