@@ -2,8 +2,9 @@
 
 use indexmap::IndexMap;
 use verdict_config::model::{ColumnKind, ModelValue};
-use verdict_config::{Field, personal};
+use verdict_config::{Field, FieldType, personal};
 use verdict_decisions::CompiledFlow;
+use verdict_decisions::flow::ColumnSource;
 use verdict_engines::{Dataset, FeatureSelection};
 use verdict_training::{EnsembleMember, Leak, Network, TrainOptions, find_leaks};
 
@@ -74,9 +75,24 @@ impl Exceptions<'_> {
         let is_known = self.flow.is_some_and(|flow| {
             flow.definition().money() == Some(name)
                 || flow.column(name).is_some_and(|column| !flow.column_windows(column).is_empty())
+                || reads_only_times(flow, name)
         });
         is_named || is_known || field.is_some_and(|field| field.learn == Some(true))
     }
+}
+
+/// Returns whether a column is a feature of times alone, such as the age of an account. A history
+/// has its own check for a time that only the positives have.
+fn reads_only_times(flow: &CompiledFlow, name: &str) -> bool {
+    let Some(ColumnSource::Feature(at)) = flow.column(name).map(|column| column.source) else {
+        return false;
+    };
+    let is_time = |slot: &u32| {
+        flow.schema().field(*slot).is_some_and(|(_, field)| field.field_type == FieldType::Time)
+    };
+
+    let feature = flow.features().features.get(at);
+    feature.is_some_and(|feature| feature.reads.fields.iter().all(is_time))
 }
 
 /// Leaves out the columns that alone predict the label, unless no other column would remain.

@@ -102,6 +102,18 @@ fn one_time_buyers_show_a_shared_device_and_a_quick_purchase() {
 }
 
 #[test]
+fn the_age_of_an_account_is_no_leak_even_if_it_shows_every_fraud() {
+    let walk = walk("user,joined,amount", "--unit user", |number, day, random, rows| {
+        let is_bad = random.unit() < 0.05;
+        let age_days = if is_bad { 0.01 * random.unit() } else { 1.0 + 50.0 * random.unit() };
+        let cells = format!("u{},{},{}", number % 90, seconds(day - age_days), random.below(100));
+        rows.push((day, cells, is_bad));
+    });
+
+    assert!(walk.trained["columns"].to_string().contains("since_joined"), "{}", walk.trained);
+}
+
+#[test]
 fn orders_show_a_domain_and_a_card_from_another_country() {
     let walk = walk("email,billing,issuer", "", |number, day, random, rows| {
         let kind = random.below(30);
