@@ -9,6 +9,8 @@ use super::ModelHealth;
 const NAMED_MAX: usize = 8;
 /// The length from which a text takes no further problem, because an alert would cut it.
 const EXTENDED_BYTES_MAX: usize = 600;
+/// The phrase for the problems that an alert does not name.
+const MORE: &str = "and more";
 
 /// The condition of one alert about inputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,9 +37,11 @@ impl InputCondition {
 
         // The earlier problems stay in the text, so that two of them cannot take turns.
         let mut new: Vec<&str> = self.problems.iter().map(String::as_str).collect();
-        new.retain(|problem| !known.contains(problem));
-        if !new.is_empty() && known.len() < EXTENDED_BYTES_MAX {
-            return Some(format!("{}; earlier: {known}", new.join("; ")));
+        new.retain(|problem| *problem != MORE && !known.contains(problem));
+        let is_full = known.len() >= EXTENDED_BYTES_MAX || known.split("; ").count() >= NAMED_MAX;
+        if !new.is_empty() && !is_full {
+            let earlier = known.replace("; earlier: ", "; ");
+            return Some(format!("{}; earlier: {earlier}", new.join("; ")));
         }
         let goes_on = self.is_lingering || !phrases.is_empty() || self.lacks_rows_for(known);
         goes_on.then(|| known.to_owned())
@@ -60,7 +64,7 @@ fn phrases(findings: &[&Finding]) -> Vec<String> {
         "" => finding.problem.describe().to_owned(),
         column => format!("{column}: {}", finding.problem.describe()),
     };
-    let more = (findings.len() > NAMED_MAX).then(|| "and more".to_owned());
+    let more = (findings.len() > NAMED_MAX).then(|| MORE.to_owned());
     findings.iter().take(NAMED_MAX).map(phrase).chain(more).collect()
 }
 
@@ -140,5 +144,19 @@ mod tests {
         assert_eq!(quality.as_deref(), Some(both));
 
         assert_eq!(summaries(&ModelHealth::default(), known), [None, None]);
+    }
+
+    #[test]
+    fn columns_that_break_in_turn_give_one_list_that_stops_growing() {
+        let mut health = ModelHealth::default();
+        let mut text: Option<String> = None;
+        for column in 0..2 * NAMED_MAX {
+            health.quality.push(finding(&format!("c{column}"), Problem::Empty));
+            [_, text] = summaries(&health, text.as_deref());
+        }
+
+        let text = text.unwrap();
+        assert_eq!(text.matches("earlier").count(), 1, "{text}");
+        assert_eq!(text.split("; ").count(), NAMED_MAX, "{text}");
     }
 }
