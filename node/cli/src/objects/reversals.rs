@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
+use verdict_api::{HistoryEntry, ObjectVersion};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
@@ -145,7 +146,11 @@ fn search(
         let touched = undo(entry, side, &mut open);
         certain &= touched.is_some();
         let is_sure = certain || (touched.is_some() && entry.patch.is_some());
-        let places = touched.unwrap_or_else(|| open.keys().cloned().collect());
+        let mut places = touched.unwrap_or_else(|| open.keys().cloned().collect());
+
+        for edit in edits.iter().filter(|edit| is_renamed_return(edit, entry)) {
+            places.extend(open.remove_entry(edit.label()).map(|(place, _)| place));
+        }
 
         // A place that is no longer open had the folder's value before this change.
         if entry.before.is_some() {
@@ -172,4 +177,21 @@ fn search(
     }
     found.retain(|change| !change.places.is_empty());
     found
+}
+
+/// Returns whether a new rule has the condition of a rule that a change has removed.
+fn is_renamed_return(edit: &Edit, entry: &HistoryEntry) -> bool {
+    let Some(condition) = edit.ours.as_ref().and_then(|rule| rule.get("when")) else {
+        return false;
+    };
+    let has_condition = |version: &ObjectVersion| {
+        version.body["rules"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|rule| rule["when"] == *condition)
+    };
+    edit.theirs.is_none()
+        && entry.before.as_ref().is_some_and(has_condition)
+        && !entry.after.as_ref().is_some_and(has_condition)
 }
