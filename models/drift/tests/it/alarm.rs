@@ -78,7 +78,7 @@ impl Cluster {
     fn judge(&self, windows: &[&Accumulator]) -> Option<Alarm> {
         let mut all = RecentRows::default();
         self.nodes.iter().for_each(|node| all.merge(node));
-        all.judge(&self.reference, windows, &LIVE)
+        all.judge(&self.reference, windows, None, &LIVE)
     }
 
     fn proven(&self) -> InputProblems {
@@ -92,6 +92,29 @@ fn kinds(problems: &InputProblems) -> Vec<Problem> {
 
 fn first_words(text: &str, count: usize) -> ModelValue {
     Text(text.split(' ').take(count).collect::<Vec<_>>().join(" "))
+}
+
+#[test]
+fn a_word_that_a_rule_takes_away_is_no_drift_for_a_model_of_many_classes() {
+    let drifted = |labels: &[&str]| {
+        let columns = [ModelColumn { name: "note".into(), kind: ColumnKind::Text }];
+        let mut random = SeededRandom::new(1, 0);
+        let texts = Vec::from_iter((0..4_000).map(|_| text(&mut random, 'w')));
+        let (training, traffic) = texts.split_at(2_000);
+
+        let rows = Vec::from_iter(training.iter().map(|text| vec![Text(text.clone())]));
+        let mut manifest = manifest(&columns, &Profile::of_rows(&columns, &rows));
+        manifest.labels = labels.iter().map(|label| (*label).to_owned()).collect();
+
+        let mut cluster = Cluster::new(Reference::of_model(&manifest, None), 1);
+        for text in traffic.iter().filter(|text| text.split(' ').all(|word| word != "w5")) {
+            cluster.send(&[Text(text.clone())], None);
+        }
+        cluster.proven().drifted
+    };
+
+    assert_eq!(drifted(&["legitimate", "fraud"]), ["note.words"]);
+    assert_eq!(drifted(&["retail", "food", "travel"]), [""; 0]);
 }
 
 #[test]
@@ -232,7 +255,7 @@ fn the_rows_are_bounded_and_those_of_another_reference_are_left_out() {
     }
 
     let stored = RecentRows::deserialize(json!(cluster.nodes[0])).unwrap();
-    assert_eq!(stored.judge(&reference(&columns(), &rows(1, 100)), &[], &LIVE), None);
+    assert_eq!(stored.judge(&reference(&columns(), &rows(1, 100)), &[], None, &LIVE), None);
 }
 
 #[test]
