@@ -1,7 +1,7 @@
 //! The answers of a classifier in an experiment, and an arm's accuracy from them.
 //!
 //! Arms send different answers to review, so a plain mean of their labels compares unlike samples.
-//! Each unit counts as one kind of [`Answer`], and the analysis weighs the kinds.
+//! Each unit counts as one kind of `Answer`, and the analysis weighs the kinds.
 
 use verdict_config::definition::{CODE_OUTCOME, SAMPLE_OUTCOME};
 use verdict_labels::accuracy::{AccuracyRange, Strata};
