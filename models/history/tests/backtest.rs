@@ -437,17 +437,19 @@ fn ignored_declines_get_a_warning_and_shadow_mode_has_all_labels() {
 }
 
 /// Runs three payments in three currencies, each as a part of its own.
-fn run_currencies(record: &Json) -> BacktestReport {
-    let fields = json!({"card": {"type": "symbol"}, "amount": {"type": "decimal"}, "currency": {"type": "symbol"}});
+fn run_currencies(record: &Json, options: &Json) -> BacktestReport {
+    let fields = json!({"card": {"type": "symbol"}, "amount": {"type": "decimal"}, "currency": {"type": "symbol"},
+        "fee": {"type": "decimal", "unit": "money"}, "net": {"type": "decimal"}});
     let begin = || {
         let rules = json!([above(1, json!({"outcome": "decline"}))]);
-        start(timeline(rules, json!({"fields": fields, "record": record})), None, json!({}))
+        start(timeline(rules, json!({"fields": fields, "record": record})), None, options.clone())
     };
 
     let mut whole = begin();
     for (amount, currency) in [(10, "EUR"), (20, "usd"), (4_000, "JPY")] {
         let mut past = payment(0, amount);
         past.input.insert("currency".to_owned(), currency.into());
+        past.input.extend(["fee", "net"].map(|name| (name.to_owned(), json!(2))));
 
         let mut part = begin();
         add(&mut part, labelled(&past, GOOD));
@@ -460,13 +462,21 @@ fn run_currencies(record: &Json) -> BacktestReport {
 fn currencies_are_converted_or_kept_apart() {
     let stopped = |report: &BacktestReport| json!(report.impact)["stopped"]["good"]["money"].take();
 
-    let apart = run_currencies(&json!({}));
+    let apart = run_currencies(&json!({}), &json!({}));
     assert_eq!(stopped(&apart), json!({"EUR": 10.0, "JPY": 4000.0, "USD": 20.0}));
     assert_eq!((apart.total.amount, apart.mixes_currencies), (0.0, true));
     assert!(!json!(apart).to_string().contains("4030"), "no figure adds yen to euros");
     assert!(has_note(&apart, "the currencies EUR, JPY, USD"));
 
-    let converted = run_currencies(&json!({"reporting_currency": "EUR", "rates": {"USD": 0.5}}));
+    let rates = json!({"reporting_currency": "EUR", "rates": {"USD": 0.5}});
+    let fees = run_currencies(&rates, &json!({"money": "fee"}));
+    assert_eq!(stopped(&fees), json!({"EUR": 3.0, "JPY": 2.0}));
+
+    let unmarked = run_currencies(&rates, &json!({"money": "net"}));
+    assert_eq!(stopped(&unmarked), json!({"EUR": 2.0, "JPY": 2.0, "USD": 2.0}));
+    assert_eq!((unmarked.total.amount, unmarked.mixes_currencies), (0.0, true));
+
+    let converted = run_currencies(&rates, &json!({}));
     assert_eq!(stopped(&converted), json!({"EUR": 20.0, "JPY": 4000.0}));
     assert_eq!((converted.total.amount, converted.currency.as_deref()), (20.0, Some("EUR")));
     assert!(has_note(&converted, "no rate for the currencies JPY"));

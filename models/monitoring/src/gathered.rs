@@ -330,6 +330,7 @@ impl Gathered {
     /// Returns the report of a query for this flow.
     #[must_use]
     pub fn flow(&self, flow: &str) -> FlowMonitoring {
+        let has_money = !self.sums.total.labels.mixes_currencies();
         let mut rules = BTreeMap::new();
         for (name, counts) in &self.sums.rules {
             let labelled = total(counts.labels);
@@ -340,8 +341,8 @@ impl Gathered {
                 unknowns: counts.unknowns,
                 labelled,
                 precision: ratio(counts.labels[1] as f64, labelled as f64),
-                cost: counts.cost.amount(),
-                saved: counts.saved.amount(),
+                cost: counts.cost.amount().filter(|_| has_money),
+                saved: counts.saved.amount().filter(|_| has_money),
                 last_hit: None,
             };
             rules.insert(name.to_string(), measures);

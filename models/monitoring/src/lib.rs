@@ -44,7 +44,9 @@ mod windows;
 pub use gathered::{Gathered, ReportedModel};
 pub use ledger::{Ledger, Scored};
 pub use sampler::Sampler;
-pub use statistics::{CLASSES_MAX, ClassCount, Counts, Label, Sample, Scale, Statistics, Target};
+pub use statistics::{
+    Amount, CLASSES_MAX, ClassCount, Counts, Label, Sample, Scale, Statistics, Target,
+};
 pub use summary::{Query, ReportScope, Subject, Summary};
 pub use sums::{Merge, Money};
 pub use usage::Usage;

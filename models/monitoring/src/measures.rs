@@ -169,14 +169,14 @@ impl Statistics {
         let calibration: Vec<_> = tenths.into_iter().filter_map(to_point).collect();
         let gaps = calibration.iter().map(|bin| bin.n as f64 * (bin.score - bin.observed).abs());
         let ece = ratio(gaps.sum(), sums.weights.sum as f64).filter(|_| self.is_calibrated());
-        let (delay_ms, cost) = (sums.delay.quantiles(), sums.cost.amount());
+        let has_money = !sums.mixes_currencies();
         LabelMeasures {
             counts,
-            delay_ms,
+            delay_ms: sums.delay.quantiles(),
             calibration,
             ece,
-            cost,
-            amounts: sums.amounts(),
+            cost: sums.cost.amount().filter(|_| has_money),
+            amounts: sums.amounts().filter(|_| has_money),
             at_k: self.at_k(),
         }
     }

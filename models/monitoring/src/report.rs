@@ -250,9 +250,9 @@ pub struct LabelMeasures {
     pub calibration: Vec<CalibrationBin>,
     /// Expected calibration error over these bins.
     pub ece: Option<f64>,
-    /// The cost of the labelled decisions; `null` without a cost matrix.
+    /// The cost of the labelled decisions; `null` without a cost matrix, or with several currencies.
     pub cost: Option<f64>,
-    /// The money of the labelled decisions; `null` unless the flow's monitor has `costs.amount`.
+    /// The money of the labelled decisions; `null` unless the flow's monitor has `costs.amount`, in one currency.
     pub amounts: Option<LabelAmounts>,
     /// Precision and recall of the 10, 100, 1,000 and 10,000 highest scores, if there are so many.
     #[serde(default)]
@@ -322,7 +322,7 @@ pub struct RuleMeasures {
     pub labelled: u64,
     /// The share of these with a positive label.
     pub precision: Option<f64>,
-    /// The cost of these decisions; `null` without a cost matrix.
+    /// The cost of these decisions; `null` without a cost matrix, or if the flow has several currencies.
     pub cost: Option<f64>,
     /// The cost of approving them all, minus `cost`. Rules that hit together each show the sum.
     pub saved: Option<f64>,

@@ -15,6 +15,9 @@ pub const CLASSES_MAX: u16 = 1_200;
 /// matrix, then the number of labels. Their count of true labels stays 0, so programs that have no
 /// amounts merge these bins and show none of them.
 const AMOUNT_BINS: u16 = CLASSES_MAX + 1;
+/// The bin with the sum of the currencies' numbers, and the sum of their squares. The third sum of
+/// the bin before it counts these currencies.
+const CURRENCY_BIN: u16 = AMOUNT_BINS + 5;
 /// The integer that represents an amount of 1.
 const AMOUNT_UNIT: f64 = 1e4;
 /// The integer that represents a score of 1. Responses have the same six decimals.
@@ -134,7 +137,27 @@ pub struct Label {
     /// The cost of the decision under this label.
     pub cost: Option<f64>,
     /// The money at stake, if the flow's monitor names a field for it.
-    pub amount: Option<f64>,
+    pub amount: Option<Amount>,
+}
+
+/// Money in one currency.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Amount {
+    /// The money.
+    pub value: f64,
+    /// A number for the currency. Codes of three letters or digits have different ones.
+    currency: u16,
+}
+
+impl Amount {
+    /// Creates an amount. An unknown currency has the empty code.
+    #[must_use]
+    pub fn new(value: f64, code: &str) -> Self {
+        let digits = code.chars().filter_map(|letter| letter.to_digit(36));
+        let currency =
+            digits.fold(0_u16, |number, digit| number.wrapping_mul(36).wrapping_add(digit as u16));
+        Self { value, currency }
+    }
 }
 
 /// The size of a weighted sample.
@@ -213,11 +236,26 @@ impl LabelSums {
         found.map_or([0; 3], |(_, sums)| *sums)
     }
 
-    fn add_amount(&mut self, cell: u16, weight: i64, amount: f64) {
+    fn add_amount(&mut self, cell: u16, weight: i64, amount: Amount) {
+        let currency = u64::from(amount.currency);
+        let [_, currencies, squares] = self.classes.at(CURRENCY_BIN);
+        shift(currencies, weight, currency);
+        shift(squares, weight, currency * currency);
+        shift(&mut self.classes.at(AMOUNT_BINS + 4)[2], weight, 1);
+
         // The sums have no sign, so refunds have their own.
-        let sum = &mut self.classes.at(AMOUNT_BINS + cell)[1 + usize::from(amount < 0.0)];
-        shift(sum, weight, (amount.abs() * AMOUNT_UNIT).round() as u64);
+        let sum = &mut self.classes.at(AMOUNT_BINS + cell)[1 + usize::from(amount.value < 0.0)];
+        shift(sum, weight, (amount.value.abs() * AMOUNT_UNIT).round() as u64);
         shift(&mut self.classes.at(AMOUNT_BINS + 4)[1], weight, 1);
+    }
+
+    /// Returns whether the amounts have several currencies, so that no sum of money means anything.
+    ///
+    /// The currencies' numbers then have a variance. Unlike a set, its sums can take a label back.
+    pub fn mixes_currencies(&self) -> bool {
+        let count = u128::from(self.bin(AMOUNT_BINS + 4)[2]);
+        let [_, sum, squares] = self.bin(CURRENCY_BIN).map(u128::from);
+        count * squares != sum * sum
     }
 
     pub fn amounts(&self) -> Option<LabelAmounts> {

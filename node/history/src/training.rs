@@ -60,7 +60,7 @@ pub struct TrainingRows {
     pub lines: Vec<u32>,
     /// The time of each row in milliseconds.
     pub times: Vec<f64>,
-    /// The money of each row, or 1 if the flow has none.
+    /// The money of each row, or 1 if the flow has none or the rows have several currencies.
     pub amounts: Vec<f64>,
     /// The first two currencies of that money, after the flow's rates.
     pub currencies: BTreeSet<String>,
@@ -142,6 +142,9 @@ impl FeatureRows<'_> {
             set.times.push(session.as_of().0 as f64);
             set.fit_into(&mut sample)?;
         }
+        if set.mixes_currencies() {
+            set.amounts.fill(1.0);
+        }
         let negatives = (set.counts.used - set.counts.positives).max(1);
         set.negative_weight = 1.0 + set.counts.not_sampled as f64 / negatives as f64;
 
@@ -187,6 +190,12 @@ impl FeatureRows<'_> {
 }
 
 impl TrainingRows {
+    /// Returns whether the money has several currencies, even after the flow's rates.
+    #[must_use]
+    pub fn mixes_currencies(&self) -> bool {
+        self.currencies.len() > 1
+    }
+
     fn add_money(&mut self, money: Money<'_>) {
         self.amounts.push(money.amount);
         if self.currencies.len() < 2 && !money.currency.is_empty() {

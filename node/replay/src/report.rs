@@ -193,11 +193,25 @@ impl LoopReport {
             ));
         }
 
+        if backtest.mixes_currencies {
+            self.remove_sums();
+        }
+
         // These compare one version with the history, or search a threshold for one version.
         backtest.proof = None;
         backtest.curve.clear();
         backtest.best_threshold = None;
         ReplayReport { backtest, learning: self }
+    }
+
+    /// Sets the money to 0, as the backtest does with its own sums over several currencies.
+    fn remove_sums(&mut self) {
+        let versions = self.versions.iter_mut().map(|version| &mut version.results);
+        let days = self.days.iter_mut().map(|day| &mut day.results);
+        for comparison in versions.chain(days).chain([&mut self.total]) {
+            comparison.frozen.amount_missed = 0.0;
+            comparison.learning.amount_missed = 0.0;
+        }
     }
 }
 

@@ -210,6 +210,11 @@ fn currency_warning(plan: &Plan, currencies: &[&str]) -> Option<String> {
             "The flow has no rate for the currencies {names}. Sums and costs in {reporting} leave \
              their money out: add them to record.rates."
         )),
+        None if others.len() > 1 && plan.is_other_money => Some(format!(
+            "The payments have the currencies {names}, and the sums of {money} are by the payment's \
+             currency. For totals and costs, give {money} `unit: money` and the flow its rates, or \
+             name it in record.amount and its currency in record.currency."
+        )),
         None if others.len() > 1 => Some(format!(
             "The payments have the currencies {names}. For totals and costs of money, \
              give the flow record.reporting_currency and record.rates."

@@ -91,8 +91,10 @@ impl BacktestCosts {
 pub(super) struct Plan {
     pub money: Option<String>,
     pub currencies: Currencies,
-    /// Whether the flow has a field for the currency that does not apply to `money`.
+    /// Whether the field for the currency is sensitive on one side, so that no report may read it.
     pub ignores_currency: bool,
+    /// Whether `money` is a column to which the flow's rates do not apply.
+    pub is_other_money: bool,
     pub segments: Vec<String>,
     /// Whether the user has named the segments' columns.
     pub names_segments: bool,
@@ -107,13 +109,23 @@ impl Plan {
         let own_money = of_draft.and_then(|draft| draft.amount_field());
         let stated = of_draft.map(|draft| draft.currencies()).unwrap_or_default();
 
-        // Another column, such as `amount_eur`, may be converted already.
+        let is_own = |named: &str| {
+            of_draft.is_some_and(|draft| draft.money_fields().any(|field| field == named))
+        };
         let is_other_money =
-            money.as_deref().zip(own_money).is_some_and(|(named, own)| named != own);
-        let is_secret = stated.field.iter().any(|field| find(flows, "money", field).is_err());
-        let applies = !is_other_money && !is_secret;
-        let ignores_currency = !applies && stated.field.is_some();
-        let currencies = if applies { stated } else { Currencies::default() };
+            own_money.is_some() && money.as_deref().is_some_and(|named| !is_own(named));
+        let ignores_currency =
+            stated.field.iter().any(|field| find(flows, "money", field).is_err());
+
+        let mut currencies = Currencies::default();
+        if !ignores_currency {
+            if is_other_money {
+                // The column may be converted already, or not. Only sums by currency are right in both cases.
+                currencies.field = stated.field;
+            } else {
+                currencies = stated;
+            }
+        }
 
         let money = match money {
             Some(name) => check_money(flows, &name).map(|()| Some(name))?,
@@ -140,6 +152,7 @@ impl Plan {
             money,
             currencies,
             ignores_currency,
+            is_other_money,
             segments,
             names_segments,
         })

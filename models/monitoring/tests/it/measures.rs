@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
-use verdict_monitoring::{Label, Merge, Sample, Sampler, Scale, Statistics, Target};
+use verdict_monitoring::{Amount, Label, Merge, Sample, Sampler, Scale, Statistics, Target};
 use verdict_stats::random::SeededRandom;
 use verdict_stats::ranking::{Mass, Ranking};
 
@@ -84,15 +84,40 @@ fn amounts_merge_and_follow_corrections_and_are_no_classes() {
         (0.1, false, 90, 7.0),
     ] {
         let mut node = Statistics::default();
-        node.add_label(&Label { amount: Some(amount), ..label(score, actual, weight) });
+        node.add_label(&Label {
+            amount: Some(Amount::new(amount, "EUR")),
+            ..label(score, actual, weight)
+        });
         merged.merge(&node);
     }
-    merged.add_label(&Label { amount: Some(20.0), ..label(0.1, true, -1) });
+    merged.add_label(&Label { amount: Some(Amount::new(20.0, "EUR")), ..label(0.1, true, -1) });
     let labels = json!(merged.measures(1, &["no".into(), "yes".into()]).labels);
     let amounts = json!({ "labelled": 105, "caught": 52.5, "missed": 80.0, "false_alarms": 14.0 });
     assert_eq!(labels["amounts"], amounts);
     assert_eq!(labels["counts"], json!({ "negative": 96, "positive": 9 }));
     assert_eq!(labels["at_k"][0], json!({ "k": 10, "precision": 0.5, "recall": 5.0 / 9.0 }));
+}
+
+#[test]
+fn no_sum_adds_the_currencies_of_two_nodes() {
+    let missed = |currency: &str, weight: i64| Label {
+        amount: Some(Amount::new(10.0, currency)),
+        ..label(0.25, true, weight)
+    };
+    let money = |statistics: &Statistics| {
+        let labels = statistics.measures(1, &[]).labels.unwrap();
+        (labels.amounts.map(|amounts| amounts.missed), labels.cost)
+    };
+
+    let mut merged = Statistics::default();
+    merged.add_label(&missed("EUR", 2));
+    let mut other = Statistics::default();
+    other.add_label(&missed("JPY", 1));
+    merged.merge(&other);
+    assert_eq!(money(&merged), (None, None));
+
+    merged.add_label(&missed("JPY", -1));
+    assert_eq!(money(&merged), (Some(20.0), Some(0.5)));
 }
 
 #[test]

@@ -58,6 +58,8 @@ pub(super) struct HistoryReport {
     pub amounts: Vec<f64>,
     pub units: Vec<Option<u64>>,
     pub money: Option<String>,
+    /// Whether the rows have several currencies. Each amount is then 1, and `money` is absent.
+    pub mixes_currencies: bool,
     /// The number of negatives that each used one stands for.
     pub negative_weight: f64,
     pub status: u8,
@@ -160,22 +162,25 @@ impl TrainingHistory {
         set.negative_weight *= arguments.sample.negative_weight.unwrap_or(1.0);
         drop(meter);
         report_evictions(&rows.counter.timeline, output);
-        if set.currencies.len() > 1 {
+        let mixes_currencies = set.mixes_currencies();
+        if mixes_currencies {
             output.warn(
-                "The money at each threshold adds different currencies: give the flow's `record` a \
-                 `reporting_currency`, and `rates` for all others.",
+                "The rows have several currencies, so the levels count frauds and use no money or \
+                 --cost-false-decline: give the flow's `record` a `reporting_currency`, and `rates` for all others.",
             );
         }
         let is_chosen = options.features != FeatureSelection::Columns(defaults);
         drop_leaks(&mut set, &mut columns, &folder.flow, is_chosen, output);
         set.drop_harmful_cold_rows(&columns.iter().map(|(_, kind)| *kind).collect::<Vec<_>>());
         let is_open = |name: &&str| folder.flow.column(name).is_some_and(|it| !it.is_sensitive);
+        let money = folder.flow.definition().money().filter(is_open);
         let report = HistoryReport {
             file: rows.history.table().name().to_owned(),
             amounts: set.amounts,
             negative_weight: set.negative_weight,
             units: set.units,
-            money: folder.flow.definition().money().filter(is_open).map(str::to_owned),
+            money: money.filter(|_| !mixes_currencies).map(str::to_owned),
+            mixes_currencies,
             counts: set.counts,
             warm_from: rows.counter.summary.warm_from,
             labels_as_of: rows.history.newest,

@@ -119,7 +119,8 @@ impl Validation {
         let fraud = (frauds.clone().map(|(amount, _)| amount.abs()).sum::<f64>()
             / frauds.count() as f64)
             .max(1e-9);
-        let cost = arguments.cost_false_decline.unwrap_or(FALSE_DECLINE_FRAUDS * fraud);
+        let given_cost = arguments.cost_false_decline.filter(|_| !history.mixes_currencies);
+        let cost = given_cost.unwrap_or(FALSE_DECLINE_FRAUDS * fraud);
         let is_decline_measured = total.positives >= POSITIVES_MIN;
         let review_share = arguments.review_share.unwrap_or(REVIEW_SHARE);
         let [medium, high, critical] =

@@ -80,7 +80,7 @@ impl Store {
         for (truth, weight) in [(before, -i64::from(*weight)), (after, i64::from(*weight))] {
             let Some(truth) = *truth else { continue };
             let costs = plan.costs.as_ref().map(|costs| {
-                let amount = amount.unwrap_or(0.0);
+                let amount = amount.map_or(0.0, |amount| amount.value);
                 [decision.live_outcome(), Outcome::Approve]
                     .map(|outcome| costs.cost(outcome, truth.positive, amount))
             });

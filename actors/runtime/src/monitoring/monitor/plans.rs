@@ -15,7 +15,7 @@ use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::Object;
 use verdict_decisions::{Decision, ModelInterface};
 use verdict_drift::Reference;
-use verdict_monitoring::{Dimension, ModelKey, Name, ReportedModel, Slice};
+use verdict_monitoring::{Amount, Dimension, ModelKey, Name, ReportedModel, Slice};
 
 use super::intake::key_of_model;
 
@@ -67,8 +67,8 @@ impl FlowPlan {
         serde_json::from_slice(open_input).unwrap_or_default()
     }
 
-    /// Returns the amount of a decision in the reporting currency; `None` without a rate.
-    pub fn amount(&self, input: &Json) -> Option<f64> {
+    /// Returns the amount of a decision in the reporting currency, or else in its own; `None` without a rate.
+    pub fn amount(&self, input: &Json) -> Option<Amount> {
         let value = input.get(self.costs.as_ref()?.amount.as_ref()?)?;
         // A decimal may be a text.
         let amount = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
@@ -76,7 +76,8 @@ impl FlowPlan {
         let code = self.currencies.field.as_ref().and_then(|field| input.get(field));
         let code = code.map(currency_code).unwrap_or_default();
         let money = self.currencies.convert(amount, &code);
-        (!money.lacks_rate && money.amount.is_finite()).then_some(money.amount)
+        (!money.lacks_rate && money.amount.is_finite())
+            .then(|| Amount::new(money.amount, money.currency))
     }
 
     /// Returns the segments and arms of a decision.
