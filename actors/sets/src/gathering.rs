@@ -54,13 +54,21 @@ impl TrainingSets<'_> {
         if let Some(fault) = query.data.faults().first() {
             return Err(SetError::invalid(format!("data.{}: {}", fault.path, fault.message)));
         }
+        // A champion that learnt from mixed currencies is scored on the windows that it learnt.
+        let state = self.access.serving();
+        let served = state.flows.get(&query.flow).filter(|_| query.computed.is_some());
+        let mut query = query.clone();
+        if let Some(served) = served {
+            query.columns = served.flow.with_mixed_copies(&query.columns);
+        }
+        let query = &query;
+
         // The keys of joins travel as further columns.
         let mut asked = query.clone();
         let keys = query.data.files.iter().filter_map(|file| file.key.clone());
         asked.columns.extend(keys.map(|name| ModelColumn { name, kind: ColumnKind::Category }));
         // Members must agree with this node. A rebuild may follow the change of another window.
-        let state = self.access.serving();
-        if let Some((hash, served)) = asked.computed.as_mut().zip(state.flows.get(&query.flow)) {
+        if let Some((hash, served)) = asked.computed.as_mut().zip(served) {
             *hash = hash_computed(served.flow.definition());
         }
         let columns = Columns::find(self.access, &asked)?;

@@ -28,4 +28,4 @@ pub use erased_rows::remove_erased_rows;
 pub use error::SetError;
 pub use gathering::Journals;
 pub use pages::{Page, PageRequest};
-pub use sets::{TrainingSets, plan_query};
+pub use sets::{TrainingSets, is_set_of, plan_query};

@@ -28,6 +28,14 @@ pub fn plan_query(
     Ok(verdict_actors::learning::plan_query(catalogue, definition, champion, as_of)?)
 }
 
+/// Returns whether a set was gathered for a query. It may also have the copies that a champion reads.
+#[must_use]
+pub fn is_set_of(set: &TrainingSet, query: &SetQuery) -> bool {
+    let mut gathered = set.manifest.query.clone();
+    gathered.columns.retain(|column| !column.name.ends_with(verdict_rules::MIXED_SUFFIX));
+    gathered == *query
+}
+
 /// The training sets of a node.
 #[derive(Clone, Copy)]
 pub struct TrainingSets<'a> {

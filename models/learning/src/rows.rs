@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use verdict_config::model::{ColumnKind, ModelManifest, ModelRow, ModelScores};
+use verdict_config::model::{ColumnKind, ModelManifest, ModelRow, ModelScores, ModelValue};
 use verdict_engines::{Model, NeuralError};
+use verdict_rules::MIXED_SUFFIX;
 use verdict_training::{LabelledRows, is_in_part, row_hash};
 
 use crate::error::LearningError;
@@ -123,9 +124,23 @@ impl<'a> Table<'a> {
         model: &Model,
         rows: &[&SetRow],
     ) -> Result<Vec<ModelScores>, NeuralError> {
+        // A challenger may still have its champion's definitions, so only the address tells them apart.
+        let is_champion = std::ptr::eq(model.manifest(), self.champion);
+        let copies = if is_champion { self.find_mixed_copies() } else { BTreeMap::new() };
+        let input = |row: &&SetRow| {
+            let mut cells = self.cells(row);
+            for (column, copy) in &copies {
+                // Rows from files have no copies.
+                if !matches!(row.cells[*copy], ModelValue::Missing) {
+                    cells[*column].clone_from(&row.cells[*copy]);
+                }
+            }
+            cells
+        };
+
         let mut outputs = Vec::with_capacity(rows.len());
         for chunk in rows.chunks(SCORED_AT_ONCE) {
-            let inputs: Vec<ModelRow> = chunk.iter().map(|row| self.cells(row)).collect();
+            let inputs: Vec<ModelRow> = chunk.iter().map(input).collect();
             let done = outputs.len();
             outputs.extend(model.predict(&inputs).map_err(|error| error.moved_by(done))?);
         }
@@ -146,6 +161,21 @@ impl<'a> Table<'a> {
                 Err(NeuralError::Input { row, detail })
             }
         }
+    }
+
+    /// Returns the position of the copy of each column that the champion learnt with mixed currencies.
+    fn find_mixed_copies(&self) -> BTreeMap<usize, usize> {
+        let manifest = &self.set.manifest;
+        let mut copies = BTreeMap::new();
+        for (position, column) in self.champion.columns.iter().enumerate() {
+            let learnt = self.champion.definitions.get(&column.name);
+            if learnt.is_some() && learnt != manifest.definitions.get(&column.name) {
+                let name = format!("{}{MIXED_SUFFIX}", column.name);
+                let copy = manifest.query.columns.iter().position(|copy| copy.name == name);
+                copies.extend(copy.map(|copy| (position, copy)));
+            }
+        }
+        copies
     }
 
     pub fn score(&self, model: &Model, rows: &[Row<'_>]) -> Result<Scores, NeuralError> {

@@ -44,7 +44,7 @@ impl Sets {
     pub fn new(flow: &Arc<CompiledFlow>, query: &SetQuery, stage: usize) -> Result<Self, Fault> {
         Ok(Self {
             flow: Arc::clone(flow),
-            columns: query.columns.clone(),
+            columns: flow.with_mixed_copies(&query.columns),
             stage,
             money: MoneyField::of(flow.definition()),
             imported_at: query.as_of,
@@ -86,10 +86,11 @@ impl Sets {
 
     /// Returns whether the rows have the columns of a query. A challenger keeps its champion's.
     pub fn fit(&self, query: &SetQuery) -> bool {
-        query.columns == self.columns
+        self.flow.with_mixed_copies(&query.columns) == self.columns
     }
 
-    pub fn build(&mut self, query: SetQuery) -> Result<TrainingSet, Fault> {
+    pub fn build(&mut self, mut query: SetQuery) -> Result<TrainingSet, Fault> {
+        query.columns.clone_from(&self.columns);
         let as_of = query.as_of;
         self.expire(as_of)?;
 

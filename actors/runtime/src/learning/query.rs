@@ -129,7 +129,14 @@ fn answer_limits(
 /// Returns the hash of everything that determines the windows and features of a flow.
 #[must_use]
 pub fn hash_computed(flow: &FlowDefinition) -> String {
-    let parts = (&flow.fields, &flow.windows, &flow.features);
+    // A served flow also has copies for its stored models, which the catalogue lacks.
+    let is_written = |name: &str| !name.ends_with(verdict_rules::MIXED_SUFFIX);
+    let mut windows = flow.windows.clone();
+    windows.retain(|name, _| is_written(name));
+    let mut features = flow.features.clone();
+    features.retain(|name, _| is_written(name));
+
+    let parts = (&flow.fields, &windows, &features);
     hex::encode(Sha256::digest(serde_json::to_vec(&parts).unwrap_or_default()))
 }
 
@@ -293,7 +300,18 @@ fn parse<T: FromText>(object: &Object) -> Result<T, PlanError> {
 mod tests {
     use verdict_config::model::{ModelManifest, ModelTask};
 
-    use super::takes_codes_at_once;
+    use super::{hash_computed, takes_codes_at_once};
+
+    #[test]
+    fn the_copies_for_a_stored_model_do_not_change_the_hash_of_a_flow() {
+        let hash = |features: serde_json::Value| {
+            let flow = serde_json::json!({"flow": "f", "fields": {}, "features": features});
+            hash_computed(&serde_json::from_value(flow).unwrap())
+        };
+        let written = hash(serde_json::json!({"a": "1"}));
+        assert_eq!(hash(serde_json::json!({"a": "1", "a__mixed": "2"})), written);
+        assert_ne!(hash(serde_json::json!({"a": "2"})), written);
+    }
 
     #[test]
     fn of_released_heads_only_those_from_titles_take_codes_at_once() {

@@ -266,6 +266,17 @@ impl CompiledFlow {
         columns.iter().filter_map(define).collect()
     }
 
+    /// Returns the columns of a training set, followed by the copies that stored models read instead.
+    #[must_use]
+    pub fn with_mixed_copies(&self, columns: &[ModelColumn]) -> Vec<ModelColumn> {
+        let written = columns.iter().filter(|column| !column.name.ends_with(MIXED_SUFFIX));
+        let copies = written.clone().map(|column| ModelColumn {
+            name: format!("{}{MIXED_SUFFIX}", column.name),
+            kind: column.kind,
+        });
+        written.cloned().chain(copies.filter(|copy| self.column(&copy.name).is_some())).collect()
+    }
+
     /// Returns the path and a message for each column that a model learnt from another definition.
     #[must_use]
     pub fn changed_definitions(&self, model: &ModelInterface) -> Vec<(String, String)> {

@@ -138,6 +138,10 @@ fn a_stored_model_keeps_the_windows_that_it_learnt_from() {
     let flow = world.compile();
     assert_eq!(flow.changed_definitions(&world.models["m"]), []);
 
+    let columns = flow.with_mixed_copies(&world.models["m"].columns);
+    let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+    assert_eq!(names, ["spent", "twice", "spent__mixed", "twice__mixed"]);
+
     // The old series has 5,000, and the new one 30 euros.
     let mut session = world.begin(&flow, request(payment(3_000, "JPY")));
     let values = session.window_queries().iter().map(|query| {

@@ -57,6 +57,27 @@ fn a_challenger_must_be_better_by_the_margin() {
 }
 
 #[test]
+fn a_champion_is_scored_on_the_mixed_windows_that_it_learnt() {
+    let mut champion =
+        crate::stream::first_champion(&dataset(&payments(&[(4_000, USUAL)]).rows), "linear");
+    champion.manifest_mut().definitions.insert("amount".to_owned(), "mixed".to_owned());
+
+    // The converted column has the same information, on another scale.
+    let mut set = payments(&[(4_000, USUAL)]);
+    set.manifest.definitions.insert("amount".to_owned(), "converted".to_owned());
+    let copy = ModelColumn { name: "amount__mixed".to_owned(), kind: ColumnKind::Number };
+    set.manifest.query.columns.push(copy);
+    for row in &mut set.rows {
+        let ModelValue::Number(amount) = row.cells[0] else { panic!("the amount comes first") };
+        row.cells[0] = ModelValue::Number(amount / 100.0);
+        row.cells.push(ModelValue::Number(amount));
+    }
+
+    let learned = run(&recent_task(json!({ "method": "full" })), &champion, &set).unwrap();
+    assert!(failures(&learned).contains(&"champion"), "{:#?}", learned.report);
+}
+
+#[test]
 fn limits_on_detection_and_money_stop_a_challenger() {
     let detection = json!({
         "k": 10, "amount": "amount", "precision_at_k_min": 0.5, "amount_missed_max": 1,

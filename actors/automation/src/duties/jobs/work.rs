@@ -105,7 +105,7 @@ impl Attempt<'_> {
         allows_gaps: bool,
     ) -> Result<TrainingSet, ClusterError> {
         let stored = sets::load(self.agent, self.folder).await?;
-        if let Some(set) = stored.filter(|set| set.manifest.query == *query) {
+        if let Some(set) = stored.filter(|set| verdict_sets::is_set_of(set, query)) {
             self.board.log(&format!("the stored set has {} rows", set.manifest.rows));
             return Ok(set);
         }
@@ -158,7 +158,9 @@ impl Attempt<'_> {
             }
             let revision = self.agent.cluster.log().catalogue().revision();
             let is_new = std::mem::replace(&mut checked, revision) != revision;
-            if is_new && self.query(champion).ok().as_ref() != Some(&set.manifest.query) {
+            if is_new
+                && !self.query(champion).is_ok_and(|query| verdict_sets::is_set_of(set, &query))
+            {
                 return "the flow, its label or the quarantines have changed";
             }
             tokio::time::sleep(self.board.interval).await;
