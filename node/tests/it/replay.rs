@@ -121,7 +121,6 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
     assert!(brief["notes"].to_string().contains("another review share"));
     assert!(brief["learning"]["warnings"].to_string().contains("too few frauds"));
 
-    assert_ne!(brief["learning"]["total"]["frozen"]["amount_missed"], 0.0);
     assert_no_report_adds_currencies(root);
 }
 
@@ -129,6 +128,7 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
 fn assert_no_report_adds_currencies(root: &Path) {
     let flow = FLOW.replace("fields:\n", "fields:\n  currency: { type: symbol }\n");
     fs::write(root.join("shop/flows/pay.yaml"), flow).unwrap();
+    write_history(root, 12);
     let payments = fs::read_to_string(root.join("pay.csv")).unwrap();
     let cells = std::iter::once("currency").chain(["EUR", "JPY"].into_iter().cycle());
     let rows = payments.lines().zip(cells).map(|(row, cell)| [row, cell].join(","));
@@ -137,7 +137,9 @@ fn assert_no_report_adds_currencies(root: &Path) {
     let line = format!("backtest {FILES} --learning --since 2026-01-11 --json");
     let report: Json = serde_json::from_slice(&run(root, &line)).unwrap();
     assert_eq!(report["mixes_currencies"], true);
-    assert_eq!(report["learning"]["total"]["frozen"]["amount_missed"], 0.0);
+    let frozen = &report["learning"]["total"]["frozen"];
+    assert_ne!(frozen["missed"], 0);
+    assert_eq!(frozen["amount_missed"], 0.0);
 
     let output = start(root, &format!("train {FILES} --out other"));
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

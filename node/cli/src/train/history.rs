@@ -166,7 +166,8 @@ impl TrainingHistory {
         if mixes_currencies {
             output.warn(
                 "The rows have several currencies, so the levels count frauds and use no money or \
-                 --cost-false-decline: give the flow's `record` a `reporting_currency`, and `rates` for all others.",
+                 --cost-false-decline: give the flow's `record` a `reporting_currency`, and \
+                 `rates` for all others.",
             );
         }
         let is_chosen = options.features != FeatureSelection::Columns(defaults);
