@@ -11,13 +11,13 @@
 //! the node's own name. Without a window key nothing is backfilled, and `WindowAges` applies.
 
 mod accepted;
-mod book;
 mod claims;
 mod coverage;
 mod duplicates;
 mod first_events;
 mod handover;
 pub mod imported;
+mod imports;
 mod inherited;
 mod inventory;
 mod ledger;
@@ -28,7 +28,9 @@ mod replicas;
 mod report;
 mod scan;
 mod step;
+mod tracker;
 mod valkey;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,7 +45,7 @@ use verdict_compiler::{ServedFlow, ServingState};
 use verdict_config::TimestampMs;
 use verdict_config::settings::WindowsSettings;
 use verdict_decisions::Session;
-use verdict_journal::{Journal, JournalError, JournalRecovery, PastEvents, Place};
+use verdict_journal::{Journal, JournalError, JournalRecovery, PastEvents, Place as Offset};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_windows::COVERAGE_BYTES_MAX;
@@ -53,19 +55,21 @@ use crate::causes::Cause;
 use crate::migrations::window_ages::WindowAges;
 use crate::peers::{WindowPeer, WindowPeers};
 pub use accepted::LostEvents;
-use book::Book;
 pub use claims::{ImportClaim, ImportClaims};
 use coverage::{BACKFILLING, COMPLETE, Coverages};
 pub use first_events::FirstEvents;
-pub use handover::OpenHandover;
+pub use handover::{OpenHandover, Recovery};
 use imported::FirstDecisions;
+pub use imports::Imports;
 use inventory::Inventory;
-use ledger::Statement;
+pub use members::Members;
 pub use plan::Plan;
 pub use replicas::{ReplicaGap, ReplicaPage, ReplicaQuery};
-pub use scan::Sources;
-pub use scan::is_decided_again;
+pub use report::Report;
+pub use scan::{Sources, is_decided_again};
+use tracker::Tracker;
 pub(crate) use valkey::ValkeyWindows;
+pub use worker::Task;
 
 /// Interval between two looks at the coverage while a change waits.
 const WAIT_INTERVAL: Duration = Duration::from_millis(1);
@@ -73,22 +77,22 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(1);
 /// The state of backfills on this node. Locks are taken in the order of the fields.
 pub struct Backfill {
     /// Held while imported events are stored, so that each is stored once.
-    pub import_turn: Mutex<FirstDecisions>,
+    import_turn: Mutex<FirstDecisions>,
     /// The ids that are being imported.
-    pub import_claims: ImportClaims,
+    import_claims: ImportClaims,
     /// Held during a step of the scan, and during a change of the key. It has the last window's id.
     turn: Mutex<u64>,
     known: Mutex<Known>,
     plan: RwLock<Plan>,
     pub(crate) journal: Journal,
     /// The journals of nodes that are gone, which this node keeps.
-    pub inherited: Mutex<Vec<Journal>>,
+    pub(crate) inherited: Mutex<Vec<Journal>>,
     ages: WindowAges,
     /// The time from which the windows have the events of each flow.
     pub first_events: FirstEvents,
     pub(crate) peers: Arc<WindowPeers>,
     /// The segments in which this start has found lost records.
-    corrupted: Vec<Range<Place>>,
+    corrupted: Vec<Range<Offset>>,
     /// The time until which the journal lacks events, or [`COMPLETE`].
     lost_ms: AtomicI64,
     /// Copies from the ledger, which the tasks of Valkey read without waiting for the disk.
@@ -103,18 +107,18 @@ pub struct Backfill {
     /// Whether a gap may be open.
     is_busy: AtomicBool,
     /// Whether cursors have changed outside a step.
-    pub needs_checkpoint: AtomicBool,
+    needs_checkpoint: AtomicBool,
     /// Whether members may take this node for quiet at its start: it is new, or had stopped in order.
-    pub starts_quiet: AtomicBool,
+    starts_quiet: AtomicBool,
     has_stopped: AtomicBool,
     /// Signal for the worker after a gap has opened.
-    pub wake: Notify,
+    wake: Notify,
 }
 
 #[derive(Default)]
 struct Known {
     /// `None` without a window key.
-    book: Option<Book>,
+    tracker: Option<Tracker>,
     /// The flows of the last observed state.
     flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
     /// Whether the plan may have flows of overlays, which can end without a change of any flow.
@@ -138,7 +142,7 @@ impl Backfill {
         state: &ServingState,
     ) -> Self {
         let peers = Arc::new(WindowPeers::open(journal.folder(), settings));
-        let forgotten = recovery.needs_filling.then(|| Book::forget(&journal)).flatten();
+        let forgotten = recovery.needs_filling.then(|| Tracker::forget(&journal)).flatten();
         peers.check_departures(&journal.windows().origins());
 
         let this = Self {
@@ -166,7 +170,7 @@ impl Backfill {
             wake: Notify::new(),
         };
         this.observe(state);
-        this.open_book(&mut this.known.lock(), forgotten);
+        this.open_tracker(&mut this.known.lock(), forgotten);
         this
     }
 
@@ -188,56 +192,57 @@ impl Backfill {
             plan.renamed_at = Some(Instant::now());
             installed
         };
-        self.open_book(&mut known, None);
-        if known.book.is_none() {
+        self.open_tracker(&mut known, None);
+        if known.tracker.is_none() {
             self.keys.store(0, Ordering::SeqCst);
         }
         installed
     }
 
-    fn open_book(&self, known: &mut Known, forgotten: Option<Inventory>) {
+    fn open_tracker(&self, known: &mut Known, forgotten: Option<Inventory>) {
         let Some(key) = self.journal.window_key() else { return };
         let plan = self.plan.read();
         let inherited = self.inherited.lock().clone();
-        let book =
-            known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages, &inherited));
-        forgotten.into_iter().for_each(|inventory| book.take_back(inventory));
+        let tracker =
+            known.tracker.insert(Tracker::open(&self.journal, &key, &plan, &self.ages, &inherited));
+        forgotten.into_iter().for_each(|inventory| tracker.take_back(inventory));
 
-        self.starts_quiet.fetch_or(std::mem::take(&mut book.ledger.has_stopped), Ordering::AcqRel);
-        self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
-        book.add_corrupted(&self.corrupted, self.journal.places().start);
-        book.add_older_flows(known.flows.keys(), &self.journal);
-        book.add_flows(known.flows.keys(), self.journal.places().end);
-        book.stop_others(&plan, self.journal.places().end);
-        book.start(&plan, self.journal.places().end);
+        self.starts_quiet
+            .fetch_or(std::mem::take(&mut tracker.ledger.has_stopped), Ordering::AcqRel);
+        self.has_old_names.store(tracker.find_old_names(&self.journal), Ordering::Release);
+        tracker.add_corrupted(&self.corrupted, self.journal.places().start);
+        tracker.add_older_flows(known.flows.keys(), &self.journal);
+        tracker.add_flows(known.flows.keys(), self.journal.places().end);
+        tracker.stop_others(&plan, self.journal.places().end);
+        tracker.start(&plan, self.journal.places().end);
         drop(plan);
 
-        self.announce(book);
+        self.announce(tracker);
     }
 
     /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
-    fn announce(&self, book: &mut Book) {
+    fn announce(&self, tracker: &mut Tracker) {
         let inherited = self.inherited.lock().clone();
-        book.forget_cursors(&inherited);
+        tracker.forget_cursors(&inherited);
         for gone in self.peers.departures().iter() {
             // Its heir counts the same events.
             self.journal.windows().forget_replicas(gone.node_id);
         }
 
         self.journal.start_window_offsets();
-        let adopted = self.follow_handovers(book, &inherited);
-        book.add_lost(self.lost_until_ms());
+        let adopted = self.follow_handovers(tracker, &inherited);
+        tracker.add_lost(self.lost_until_ms());
 
-        self.first_events.merge(&mut book.ledger.first_events_ms);
-        book.store(&self.journal);
-        if book.has_gap() {
+        self.first_events.merge(&mut tracker.ledger.first_events_ms);
+        tracker.store(&self.journal);
+        if tracker.has_gap() {
             self.is_busy.store(true, Ordering::SeqCst);
             self.wake.notify_one();
         }
-        self.generation.store(Arc::new(book.ledger.generation.clone()));
-        self.is_stale.store(book.ledger.stale_ms.is_some(), Ordering::Release);
+        self.generation.store(Arc::new(tracker.ledger.generation.clone()));
+        self.is_stale.store(tracker.ledger.stale_ms.is_some(), Ordering::Release);
 
-        let mut coverage = book.encode_coverage(&self.journal);
+        let mut coverage = tracker.encode_coverage(&self.journal);
         if coverage.len() > COVERAGE_BYTES_MAX {
             coverage.clear();
             tracing::error!("the flows have too many windows, so all are partial: remove some");
@@ -245,10 +250,10 @@ impl Backfill {
 
         let store = self.journal.windows();
         if adopted.is_empty() {
-            store.set_note(book.encode_note());
+            store.set_note(tracker.encode_note());
             store.set_coverage(coverage);
         } else {
-            store.adopt(&adopted, coverage, book.encode_note());
+            store.adopt(&adopted, coverage, tracker.encode_note());
         }
         self.peers.notify_record();
     }
@@ -259,12 +264,12 @@ impl Backfill {
         if next.counters.values().any(|it| it.read.storage.in_valkey) {
             self.journal.start_valkey(self.journal.places().end);
         }
-        let Some(book) = &mut known.book else {
+        let Some(tracker) = &mut known.tracker else {
             *self.plan.write() = next;
             return;
         };
-        book.stop_others(&next, self.journal.places().end);
-        book.store(&self.journal);
+        tracker.stop_others(&next, self.journal.places().end);
+        tracker.store(&self.journal);
         let end = {
             let mut plan = self.plan.write();
             let is_wider = next.counters.keys().any(|id| !plan.counters.contains_key(id));
@@ -272,8 +277,8 @@ impl Backfill {
             *plan = next;
             self.journal.places().end
         };
-        book.start(&self.plan.read(), end);
-        self.announce(book);
+        tracker.start(&self.plan.read(), end);
+        self.announce(tracker);
     }
 
     /// Lets the new windows of a state count, although it is not served yet. Returns whether there
@@ -281,8 +286,8 @@ impl Backfill {
     pub fn prepare(&self, state: &ServingState) -> bool {
         let known = &mut *self.known.lock();
         let is_changed = !Arc::ptr_eq(&known.flows, &state.flows);
-        let Some(book) = known.book.as_mut().filter(|_| is_changed) else { return false };
-        book.add_flows(state.flows.keys(), self.journal.places().end);
+        let Some(tracker) = known.tracker.as_mut().filter(|_| is_changed) else { return false };
+        tracker.add_flows(state.flows.keys(), self.journal.places().end);
         let mut next = Plan { revision: state.revision, ..self.plan.read().clone() };
         let new = state.flows.values().filter(|served| next.add(&served.flow)).count();
         if new > 0 {
@@ -367,7 +372,7 @@ impl Backfill {
     /// Adds the windows of an overlay's flow. Blocking.
     pub fn observe_overlay(&self, served: &ServedFlow) {
         let known = &mut *self.known.lock();
-        if known.book.is_none() {
+        if known.tracker.is_none() {
             self.ages.observe_overlay(served, clock::now());
         }
         known.has_overlays = true;
@@ -391,91 +396,19 @@ impl Backfill {
     /// Blocking.
     pub fn refill_labels(&self) {
         let known = &mut *self.known.lock();
-        let Some(book) = &mut known.book else { return };
+        let Some(tracker) = &mut known.tracker else { return };
         for counter in self.plan.read().counters.values().filter(|it| it.read.counts_labels()) {
-            let entry = book.ledger.windows.get_mut(&counter.id);
+            let entry = tracker.ledger.windows.get_mut(&counter.id);
             if let Some(gap) = entry.and_then(|entry| entry.gaps.last_mut()) {
                 gap.end = self.journal.places().end;
             }
         }
-        self.announce(book);
+        self.announce(tracker);
     }
 
     /// Returns whether a gap may be open.
     pub fn is_busy(&self) -> bool {
         self.is_busy.load(Ordering::SeqCst)
-    }
-
-    /// Returns the time before which retention has dropped records of a flow, if it has. Blocking.
-    pub fn expired_before(&self, flow: &str, inherited: &[Journal]) -> Option<TimestampMs> {
-        // An inherited journal does not say when a flow began, so it counts if it has the flow at all.
-        let with_flow = inherited.iter().filter(|old| book::last_record_ms(old, flow).is_some());
-        let dropped = with_flow.filter_map(|old| old.dropped_after(flow, Place::default()));
-
-        dropped.chain(self.own_expired_before(flow)).max()
-    }
-
-    fn own_expired_before(&self, flow: &str) -> Option<TimestampMs> {
-        let known = self.known.lock();
-        let start = known.book.as_ref()?.ledger.flows.get(flow).copied().unwrap_or_default();
-        self.journal.dropped_after(flow, start.place)
-    }
-
-    /// Records the time of the oldest event of an import. Blocking.
-    pub fn note_import(&self, flow: &str, oldest: TimestampMs) {
-        if self.first_events.lower(flow, oldest)
-            && let Some(book) = &mut self.known.lock().book
-        {
-            self.announce(book);
-        }
-    }
-
-    /// Records that imports have completed the windows that count a flow. Blocking.
-    pub fn state_complete(&self, flow: &str, from: TimestampMs) -> Result<(), JournalError> {
-        let known = &mut *self.known.lock();
-        let Some(book) = &mut known.book else { return Ok(()) };
-        self.first_events.lower(flow, from);
-        let statement = Statement { at_ms: clock::now().0, from_ms: from.0 };
-        for counter in self.plan.read().counters.values().filter(|it| it.flow() == flow) {
-            book.adopt(counter.id, statement);
-        }
-        let stored = book.try_store(&self.journal);
-        self.announce(book);
-        stored
-    }
-
-    /// Runs the correction of an imported event while no window starts or stops. Returns `None` during
-    /// a backfill, which may or may not have counted the event. Blocking.
-    pub fn correct<T>(
-        &self,
-        flow: &str,
-        imported: TimestampMs,
-        correct: impl FnOnce() -> T,
-    ) -> Result<Option<T>, JournalError> {
-        let known = &mut *self.known.lock();
-        if let Some(book) = &mut known.book {
-            let plan = self.plan.read();
-            if plan.counters.values().any(|it| it.flow() == flow && book.next_gap(it.id).is_some())
-            {
-                return Ok(None);
-            }
-            book.ledger.miss_correction(flow, imported.0, clock::now().0);
-            book.try_store(&self.journal)?;
-        }
-        Ok(Some(correct()))
-    }
-
-    /// Records that the journal lacks events until a time. Blocking.
-    pub fn record_lost_events(&self, until: TimestampMs) {
-        if self.lost_ms.load(Ordering::SeqCst) >= until.0 {
-            return;
-        }
-
-        self.journal.record_lost_events(until);
-        self.lost_ms.fetch_max(until.0, Ordering::SeqCst);
-        if let Some(book) = &mut self.known.lock().book {
-            self.announce(book);
-        }
     }
 
     /// Returns whether a window of a flow may include lost events. It stands in for the ledger.

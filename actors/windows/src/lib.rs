@@ -9,9 +9,12 @@
 //! | task | begin at |
 //! |---|---|
 //! | read and count | [`WindowCounts::read`], [`Reservations::count`] |
-//! | backfill and recover | [`backfill::Backfill`] |
-//! | erase | the journal: an erasure is a frame, which both stores follow |
-//! | report | [`WindowCounts::inspect`], [`backfill::Backfill::warnings`], [`Valkey::trouble`] |
+//! | backfill | [`backfill::Backfill::observe`], [`backfill::Backfill::run`] |
+//! | erase | [`WindowCounts::erase`] |
+//! | report | [`WindowCounts::inspect`], [`WindowCounts::report`], [`Valkey::trouble`] |
+//!
+//! Rarer work has its own calls: [`WindowCounts::imports`], [`WindowCounts::members`] and
+//! [`WindowCounts::recovery`].
 //!
 //! The journals are the source of every count, so a count that may be wrong gets a mark and is rebuilt.
 //! The cluster carries the messages of [`peers`] and [`exact`], and `verdict_windows` has the pure parts.

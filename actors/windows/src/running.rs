@@ -26,7 +26,7 @@ struct RunningDecision {
     events: OnceLock<Vec<WindowEvent>>,
 }
 
-/// The place of a running decision in one series.
+/// The position of a running decision in one series.
 struct Entry {
     series: u128,
     read: Arc<WindowRead>,

@@ -470,7 +470,7 @@ fn young_windows(
         let young = if is_unchanged {
             Vec::new()
         } else {
-            core.windows.backfill.findings(&served.flow, serving)
+            core.windows.report().findings(&served.flow, serving)
         };
         for message in young {
             let object = ObjectId { kind: ObjectKind::Flow, name: object.clone() };

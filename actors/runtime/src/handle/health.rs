@@ -227,7 +227,7 @@ impl<'a> Health<'a> {
     #[must_use]
     pub fn status(self) -> RuntimeStatus {
         let journal = self.core.recording.journal.status();
-        let of_windows = self.core.windows.backfill.warnings(&self.handle.serving());
+        let of_windows = self.core.windows.report().warnings(&self.handle.serving());
         let of_growth = super::growth::troubles(self.core).into_iter().map(|(_, text)| text);
         RuntimeStatus {
             readiness: self.readiness(),

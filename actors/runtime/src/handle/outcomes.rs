@@ -142,7 +142,7 @@ impl Outcomes<'_> {
             let unit = unit.to_owned();
             let erasing = self.handle.blocking("erasure", move |core| {
                 let journal = &core.recording.journal;
-                let hidden = journal.erase_events(&unit, id, ordered);
+                let hidden = core.windows.erase(&unit, id, ordered);
                 // A set that is being stored checks the tombstones after it has made its keys. So
                 // this key goes after the tombstone, also if a full disk has refused that.
                 journal.erase_sealing_key(id)?;

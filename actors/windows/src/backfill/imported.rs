@@ -13,7 +13,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_decisions::{CompiledFlow, CountedDecision, DecideRequest, WindowEvent};
 use verdict_journal::{
-    DecisionId, IMPORT_PREFIX, Journal, JournalError, Place, Sensitive, StoredRecord,
+    DecisionId, IMPORT_PREFIX, Journal, JournalError, Place as Offset, Sensitive, StoredRecord,
 };
 
 use crate::labels::{LabelEvents, TimedOutcome, collect_events};
@@ -30,7 +30,7 @@ pub fn counted_flow(stored: &StoredRecord) -> &str {
 
 /// The time of the first decision of each flow with imports, or the offset up to which it has none.
 #[derive(Debug, Default)]
-pub struct FirstDecisions(BTreeMap<String, (Place, Option<i64>)>);
+pub struct FirstDecisions(BTreeMap<String, (Offset, Option<i64>)>);
 
 impl FirstDecisions {
     /// Returns the time of a flow's first live decision. Blocking.
@@ -39,8 +39,8 @@ impl FirstDecisions {
             (self.0.entry(flow.to_owned()).or_default(), journal.places().end);
         while first_ms.is_none() && *from < end {
             let page = journal.decisions_in(flow, &(*from..end))?;
-            for (place, row) in page.rows {
-                if !journal.is_imported(place, &row)? {
+            for (offset, row) in page.rows {
+                if !journal.is_imported(offset, &row)? {
                     *first_ms = Some(row.at_ms);
                     break;
                 }

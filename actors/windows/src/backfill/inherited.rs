@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use verdict_journal::{Journal, Place};
+use verdict_journal::{Journal, Place as Offset};
 use verdict_supervision::clock;
 use verdict_windows::Scope;
 
-use super::book::{Book, last_record_ms};
 use super::coverage::Note;
 use super::inventory::{Inventory, Share, Shares, Skipped, WHOLE};
 use super::ledger::{Cause, Cursor, Entry, Loss, WindowId, oldest_needed_ms};
+use super::tracker::{Tracker, last_record_ms};
 
 /// A journal of another node, of which this node's part has counts. The checkpoint of the windows has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,8 @@ pub(super) struct Inheritance {
 /// The end of a journal at its inheritance. Only outcomes follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct JournalEnd {
-    pub place: Place,
+    #[serde(rename = "place")]
+    pub offset: Offset,
     /// A time that is not before any of its records; `None` if it never had one.
     pub at_ms: Option<i64>,
 }
@@ -46,7 +47,7 @@ impl Pass {
 fn first_cursor(journal: &Journal, entry: &Entry, share: Share) -> Cursor {
     let is_empty = |flow: &str| {
         last_record_ms(journal, flow).is_none()
-            && journal.dropped_after(flow, Place::default()).is_none()
+            && journal.dropped_after(flow, Offset::default()).is_none()
     };
     if share.offset != WHOLE && entry.flow.as_deref().is_some_and(is_empty) {
         return Cursor { filled: WHOLE, loss: None };
@@ -57,7 +58,7 @@ fn first_cursor(journal: &Journal, entry: &Entry, share: Share) -> Cursor {
 }
 
 /// Returns the share of a window that has a journal up to an offset, and no running scan.
-fn share_at(entry: &Entry, offset: Place, missing_until_ms: Option<i64>) -> Share {
+fn share_at(entry: &Entry, offset: Offset, missing_until_ms: Option<i64>) -> Share {
     let oldest_ms = oldest_needed_ms(entry.window_ms, clock::now().0);
     Share {
         flow: entry.flow.as_deref().map(Scope::of_flow),
@@ -78,7 +79,7 @@ fn unfinished(entry: &Entry, share: Share) -> Share {
     }
 }
 
-impl Book {
+impl Tracker {
     /// Begins to count a journal, from the newest description that this node or another one has.
     pub fn begin_journal(&mut self, own: &Journal, journal: &Journal, others: &[&Inventory]) {
         let id = journal.id().0;
@@ -91,16 +92,16 @@ impl Book {
         };
         shares.heirs += 1;
 
-        let place = journal.places().end;
+        let offset = journal.places().end;
         for share in shares.windows.values_mut().chain([&mut shares.others]) {
             if let Skipped::Frozen { before, .. } = &mut share.skipped {
-                *before = place.min(*before);
+                *before = offset.min(*before);
             }
         }
 
-        let at_ms = journal.last_frame_ms(place).max(self.expired_ms(journal));
+        let at_ms = journal.last_frame_ms(offset).max(self.expired_ms(journal));
         self.inheritances
-            .insert(id, Inheritance { shares, end: Some(JournalEnd { place, at_ms }) });
+            .insert(id, Inheritance { shares, end: Some(JournalEnd { offset, at_ms }) });
     }
 
     /// Returns the shares of a journal whose embedded counts are gone. Valkey keeps its own.
@@ -186,7 +187,7 @@ impl Book {
     pub fn list_shares(&self, own: &Journal) -> BTreeMap<u64, Shares> {
         let mut written = Shares::default();
         for (&window, entry) in &self.ledger.windows {
-            let offset = entry.stopped.map_or(WHOLE, |(place, _)| place);
+            let offset = entry.stopped.map_or(WHOLE, |(offset, _)| offset);
             let share = share_at(entry, offset, self.own_loss(window).map(|loss| loss.until_ms));
             let is_done = self.next_gap(window).is_none();
             written.windows.insert(window, if is_done { share } else { unfinished(entry, share) });
@@ -210,9 +211,9 @@ impl Book {
             }
 
             let missing_until_ms = cursor.loss.as_ref().map(|loss| loss.until_ms);
-            let share = share_at(entry, cursor.filled.max(end.place), missing_until_ms);
+            let share = share_at(entry, cursor.filled.max(end.offset), missing_until_ms);
             let is_done =
-                if is_running { cursor.filled == WHOLE } else { cursor.filled >= end.place };
+                if is_running { cursor.filled == WHOLE } else { cursor.filled >= end.offset };
             shares.windows.insert(window, if is_done { share } else { unfinished(entry, share) });
         }
         shares

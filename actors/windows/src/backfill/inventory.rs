@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_journal::Place;
+use verdict_journal::Place as Offset;
 use verdict_rules::window::WindowSpan;
 use verdict_windows::valkey::Generation;
 use verdict_windows::{Frozen, Scope};
@@ -15,7 +15,7 @@ use verdict_windows::{Frozen, Scope};
 use super::ledger::{Adoption, WindowId};
 
 /// The offset of a window that has a whole journal, and counts its later frames as they come.
-pub(super) const WHOLE: Place = Place(u64::MAX);
+pub(super) const WHOLE: Offset = Offset(u64::MAX);
 
 /// The events after a share's offset that the window has already. A scan skips them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,17 +25,18 @@ pub(super) enum Skipped {
     /// Those that their frames counted on arrival.
     Counted,
     /// Those in frozen buckets, if their frames are before an offset.
-    Frozen { frozen: Frozen, before: Place },
+    Frozen { frozen: Frozen, before: Offset },
 }
 
 impl Skipped {
-    /// Returns whether it includes an event of the frame at `place`, unless only that frame can show it.
-    pub fn has_frozen(self, place: Place, span: WindowSpan, at: TimestampMs) -> bool {
-        matches!(self, Self::Frozen { frozen, before } if place < before && frozen.has_event(span, at))
+    /// Returns whether it includes an event of the frame at `offset`, unless only that frame can show it.
+    pub fn has_frozen(self, offset: Offset, span: WindowSpan, at: TimestampMs) -> bool {
+        let Self::Frozen { frozen, before } = self else { return false };
+        offset < before && frozen.has_event(span, at)
     }
 
     /// Returns whether frozen buckets have the events until a time, in a journal that begins at `start`.
-    pub fn has_until(self, until_ms: i64, start: Place) -> bool {
+    pub fn has_until(self, until_ms: i64, start: Offset) -> bool {
         matches!(self, Self::Frozen { frozen, before } if start <= before && Frozen::Until(until_ms) <= frozen)
     }
 }
@@ -47,14 +48,14 @@ pub(super) struct Share {
     pub flow: Option<Scope>,
     pub in_valkey: bool,
     /// The window has the events of all frames before this offset.
-    pub offset: Place,
+    pub offset: Offset,
     pub skipped: Skipped,
     /// Whether a scan is running, so that the window may have any further events.
     pub is_backfilling: bool,
     /// The time until which the window lacks events for good.
     pub missing_until_ms: Option<i64>,
     /// For a window in Valkey, the last frame of its backfill in the journal that the node writes.
-    pub last_step: Option<Place>,
+    pub last_step: Option<Offset>,
 }
 
 impl Share {
@@ -64,7 +65,7 @@ impl Share {
 
     /// Returns the share of an embedded window that keeps only its frozen buckets. These have no
     /// event of a frame from `sent` on.
-    fn rebuilt(self, frozen: Frozen, sent: Place) -> Self {
+    fn rebuilt(self, frozen: Frozen, sent: Offset) -> Self {
         let Frozen::Until(until_ms) = frozen else { return self.emptied() };
 
         if self.is_backfilling {
@@ -72,7 +73,7 @@ impl Share {
             let skipped = Skipped::Frozen { frozen, before: WHOLE };
             return Self { skipped, missing_until_ms: Some(until_ms), ..self.emptied() };
         }
-        if self.offset == Place::default() {
+        if self.offset == Offset::default() {
             // No scan has begun, so the window has at most the frozen buckets of an earlier rebuild.
             return if self.skipped == Skipped::Counted { self.emptied() } else { self };
         }
@@ -91,12 +92,12 @@ pub(super) struct Handover<'a> {
     /// The flows that batches have left out.
     pub withheld: &'a [Scope],
     /// The end of the journal that the removed member wrote, as the heir has it.
-    pub written_end: Place,
+    pub written_end: Offset,
 }
 
 impl Handover<'_> {
     /// Returns a share as the heir has it. Batches have brought the frames of its journal before `sent`.
-    fn pass_on(&self, share: Share, sent: Place) -> Share {
+    fn pass_on(&self, share: Share, sent: Offset) -> Share {
         if share.in_valkey {
             // The steps of such a backfill are frames, so the heir can follow those that are left.
             let is_cut_off = share.is_backfilling || share.last_step >= Some(self.written_end);
@@ -131,7 +132,7 @@ impl Shares {
         self.windows.get(&window).copied().unwrap_or(self.others)
     }
 
-    pub fn pass_on(&mut self, handover: &Handover<'_>, sent: Place) {
+    pub fn pass_on(&mut self, handover: &Handover<'_>, sent: Offset) {
         for share in self.windows.values_mut().chain([&mut self.others]) {
             *share = handover.pass_on(*share, sent);
         }
@@ -178,11 +179,11 @@ mod tests {
     use super::*;
 
     const HOUR: WindowSpan = WindowSpan::new(3_600_000).unwrap();
-    const SENT: Place = Place(50);
+    const SENT: Offset = Offset(50);
 
     fn pass_on(share: Share, frozen: Frozen, is_whole: bool) -> Share {
         let withheld = &[Scope::of_flow("abroad")];
-        Handover { frozen, is_whole, withheld, written_end: Place(80) }.pass_on(share, SENT)
+        Handover { frozen, is_whole, withheld, written_end: Offset(80) }.pass_on(share, SENT)
     }
 
     fn complete() -> Share {
@@ -200,9 +201,10 @@ mod tests {
     #[test]
     fn a_rebuild_skips_only_the_sent_events_of_frozen_buckets() {
         let share = pass_on(complete(), Frozen::Until(60_000), true);
-        let skips = |place, at_ms| share.skipped.has_frozen(Place(place), HOUR, TimestampMs(at_ms));
+        let skips =
+            |offset, at_ms| share.skipped.has_frozen(Offset(offset), HOUR, TimestampMs(at_ms));
 
-        assert_eq!((share.offset, share.missing_until_ms), (Place(0), None));
+        assert_eq!((share.offset, share.missing_until_ms), (Offset(0), None));
         assert!(skips(49, 119_999));
         assert!(!skips(49, 120_000));
         assert!(!skips(50, 0));
@@ -220,16 +222,16 @@ mod tests {
             let share = pass_on(share, Frozen::Until(7), is_whole);
 
             assert_eq!(share.missing_until_ms, Some(7));
-            assert!(share.skipped.has_frozen(Place(99), HOUR, TimestampMs(7)));
+            assert!(share.skipped.has_frozen(Offset(99), HOUR, TimestampMs(7)));
         }
     }
 
     #[test]
     fn a_backfill_into_valkey_starts_again_only_if_its_last_step_is_lost() {
         let offset_after = |last_step| {
-            let share = Share { in_valkey: true, last_step: Some(Place(last_step)), ..complete() };
+            let share = Share { in_valkey: true, last_step: Some(Offset(last_step)), ..complete() };
             pass_on(share, Frozen::Nothing, true).offset
         };
-        assert_eq!([79, 80].map(offset_after), [WHOLE, Place(0)]);
+        assert_eq!([79, 80].map(offset_after), [WHOLE, Offset(0)]);
     }
 }

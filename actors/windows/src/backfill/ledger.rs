@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::time::DAY_MS;
-use verdict_journal::Place;
+use verdict_journal::Place as Offset;
 use verdict_rules::window::EVER_MS;
 use verdict_windows::Frozen;
 use verdict_windows::valkey::Generation;
@@ -105,7 +105,8 @@ pub(super) struct Statement {
 /// The first appearance of a flow on this node. Older records cannot be of that flow.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FlowStart {
-    pub place: Place,
+    #[serde(rename = "place")]
+    pub offset: Offset,
     pub at_ms: i64,
 }
 
@@ -114,9 +115,9 @@ pub(super) struct FlowStart {
 pub(super) struct Entry {
     pub window_ms: u64,
     /// The parts of the journal that were written while the window did not count, ascending.
-    pub gaps: Vec<Range<Place>>,
+    pub gaps: Vec<Range<Offset>>,
     /// Offset and time since which the window does not count.
-    pub stopped: Option<(Place, i64)>,
+    pub stopped: Option<(Offset, i64)>,
     /// Whether the window had series under the node's own names.
     pub is_carried: bool,
     /// Time since which these series have every event, if they can be renamed.
@@ -141,7 +142,7 @@ pub(super) struct Entry {
     pub valkey_lost_ms: Option<i64>,
     /// The last frame of its backfill into Valkey.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_step: Option<Place>,
+    pub last_step: Option<Offset>,
     /// The mark of an earlier release for an inherited journal, which a migration turns into a scan.
     #[serde(default, skip_serializing)]
     pub inherited_ms: Option<i64>,
@@ -149,7 +150,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Lets the window count from `end` on, and records the gap before it.
-    pub fn start(&mut self, end: Place) {
+    pub fn start(&mut self, end: Offset) {
         let Some((from, _)) = self.stopped.take() else { return };
         self.gaps.push(from..end);
         if self.gaps.len() > GAPS_MAX {
@@ -159,7 +160,7 @@ impl Entry {
     }
 
     /// Returns the first part of the journal that is not backfilled.
-    pub fn next_gap(&self, filled: Place) -> Option<Range<Place>> {
+    pub fn next_gap(&self, filled: Offset) -> Option<Range<Offset>> {
         let mut rest = self.gaps.iter().map(|gap| gap.start.max(filled)..gap.end);
         rest.find(|gap| !gap.is_empty())
     }
@@ -219,7 +220,7 @@ pub(super) struct Ledger {
     pub carries: bool,
     pub flows: BTreeMap<String, FlowStart>,
     /// The segments in which recovery has skipped records. No index has them, so no scan meets them.
-    pub corrupted: Vec<Range<Place>>,
+    pub corrupted: Vec<Range<Offset>>,
     pub windows: BTreeMap<WindowId, Entry>,
     /// The time from which the windows have the events of each flow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -255,7 +256,7 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Stops the windows that no longer count, and forgets those whose events have all expired.
-    pub fn stop_others(&mut self, counts: impl Fn(WindowId) -> bool, end: Place, now_ms: i64) {
+    pub fn stop_others(&mut self, counts: impl Fn(WindowId) -> bool, end: Offset, now_ms: i64) {
         self.windows.retain(|id, entry| {
             counts(*id) || {
                 let (_, since_ms) = *entry.stopped.get_or_insert((end, now_ms));
@@ -304,11 +305,11 @@ impl Ledger {
     }
 
     /// Moves all offsets into a journal that a power loss may have cut.
-    pub fn cut_to(&mut self, end: Place) {
-        self.flows.values_mut().for_each(|flow| flow.place = flow.place.min(end));
+    pub fn cut_to(&mut self, end: Offset) {
+        self.flows.values_mut().for_each(|flow| flow.offset = flow.offset.min(end));
         for entry in self.windows.values_mut() {
             entry.gaps.iter_mut().for_each(|gap| *gap = gap.start.min(end)..gap.end.min(end));
-            entry.stopped.iter_mut().for_each(|(place, _)| *place = end.min(*place));
+            entry.stopped.iter_mut().for_each(|(offset, _)| *offset = end.min(*offset));
         }
     }
 }
@@ -317,7 +318,7 @@ impl Ledger {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Cursor {
     /// The gaps before this offset are backfilled.
-    pub filled: Place,
+    pub filled: Offset,
     pub loss: Option<Loss>,
 }
 
@@ -334,27 +335,27 @@ mod tests {
     const HOUR_MS: i64 = 3_600_000;
 
     fn new_entry() -> Entry {
-        let stopped = Some((Place(0), 0));
+        let stopped = Some((Offset(0), 0));
         Entry { window_ms: HOUR_MS.cast_unsigned(), stopped, ..Entry::default() }
     }
 
     #[test]
     fn a_window_that_returns_lacks_only_the_time_of_its_absence() {
         let mut ledger = Ledger::default();
-        ledger.windows.entry(1).or_insert_with(new_entry).start(Place(10));
-        ledger.stop_others(|_| false, Place(20), 0);
-        ledger.stop_others(|_| false, Place(25), HOUR_MS);
+        ledger.windows.entry(1).or_insert_with(new_entry).start(Offset(10));
+        ledger.stop_others(|_| false, Offset(20), 0);
+        ledger.stop_others(|_| false, Offset(25), HOUR_MS);
         let entry = ledger.windows.get_mut(&1).unwrap();
-        entry.start(Place(30));
-        entry.start(Place(40));
-        assert_eq!(entry.next_gap(Place(4)), Some(Place(4)..Place(10)));
-        assert_eq!(entry.next_gap(Place(10)), Some(Place(20)..Place(30)));
-        assert_eq!(entry.next_gap(Place(30)), None);
+        entry.start(Offset(30));
+        entry.start(Offset(40));
+        assert_eq!(entry.next_gap(Offset(4)), Some(Offset(4)..Offset(10)));
+        assert_eq!(entry.next_gap(Offset(10)), Some(Offset(20)..Offset(30)));
+        assert_eq!(entry.next_gap(Offset(30)), None);
 
-        ledger.cut_to(Place(22));
-        assert_eq!(ledger.windows[&1].next_gap(Place(10)), Some(Place(20)..Place(22)));
-        ledger.stop_others(|_| false, Place(50), HOUR_MS);
-        ledger.stop_others(|_| false, Place(60), 3 * HOUR_MS);
+        ledger.cut_to(Offset(22));
+        assert_eq!(ledger.windows[&1].next_gap(Offset(10)), Some(Offset(20)..Offset(22)));
+        ledger.stop_others(|_| false, Offset(50), HOUR_MS);
+        ledger.stop_others(|_| false, Offset(60), 3 * HOUR_MS);
         assert!(ledger.windows.is_empty());
     }
 
@@ -408,12 +409,12 @@ mod tests {
     fn gaps_are_bounded_and_none_is_lost() {
         let mut entry = new_entry();
         for round in 0..100 {
-            entry.stopped = Some((Place(round * 10), 0));
-            entry.start(Place(round * 10 + 5));
+            entry.stopped = Some((Offset(round * 10), 0));
+            entry.start(Offset(round * 10 + 5));
         }
         assert_eq!(entry.gaps.len(), GAPS_MAX);
         assert!(
-            (0..100).all(|round| entry.gaps.iter().any(|gap| gap.contains(&Place(round * 10))))
+            (0..100).all(|round| entry.gaps.iter().any(|gap| gap.contains(&Offset(round * 10))))
         );
     }
 
@@ -433,7 +434,7 @@ mod tests {
     #[test]
     fn renamed_series_need_no_records_but_left_ones_are_a_loss() {
         let mut entry = Entry { is_carried: true, renamed_since_ms: Some(5), ..new_entry() };
-        entry.start(Place(10));
+        entry.start(Offset(10));
         let expired = Loss { until_ms: 70, cause: Cause::Retention };
         assert_eq!(entry.loss(Some(&expired), None, vec![]).unwrap().until_ms, 5);
         let left = Loss { until_ms: 60, cause: Cause::NotCarried };

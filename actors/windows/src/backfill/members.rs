@@ -9,11 +9,11 @@ use verdict_windows::lag::{Departure, Holding};
 use verdict_windows::{Frozen, Scope};
 
 use super::Backfill;
-use super::book::Book;
 use super::coverage::{BACKFILLING, Coverage, Note, coverage_of, inventory_of};
 use super::handover::Inventories;
 use super::inventory::WHOLE;
 use super::ledger::{Adoption, Entry, WindowId};
+use super::tracker::Tracker;
 use crate::peers::WindowPeer;
 
 /// The time after which the coverage of a new member counts, even if it lacks a window.
@@ -25,61 +25,84 @@ fn is_filled(coverage: &Coverage, window: WindowId) -> bool {
     coverage.get(&window).is_some_and(|part| part.missing_until_ms != BACKFILLING)
 }
 
-impl Backfill {
+/// The calls for the exchange with other members: joins, orderly stops, and backfills from replicas.
+pub struct Members<'a> {
+    pub(crate) backfill: &'a Backfill,
+}
+
+impl Members<'_> {
     /// Returns whether the members may lack request ids from the time in which this node was alone.
     pub fn owes_requests(&self) -> bool {
-        self.known.lock().book.as_ref().is_some_and(|book| book.ledger.owes_requests)
+        let known = self.backfill.known.lock();
+        known.tracker.as_ref().is_some_and(|tracker| tracker.ledger.owes_requests)
     }
 
     /// Stores the result of [`Self::owes_requests`]. Blocking.
     pub fn set_owes_requests(&self, owes_requests: bool) {
-        if let Some(book) = &mut self.known.lock().book {
-            book.ledger.owes_requests = owes_requests;
-            book.store(&self.journal);
+        if let Some(tracker) = &mut self.backfill.known.lock().tracker {
+            tracker.ledger.owes_requests = owes_requests;
+            tracker.store(&self.backfill.journal);
         }
     }
 
     /// Ends this node's decisions, and waits for the records that are being written. Blocking.
     pub fn stop_deciding(&self) {
-        let _plan = self.plan.write();
-        self.has_stopped.store(true, Ordering::Release);
+        let _plan = self.backfill.plan.write();
+        self.backfill.has_stopped.store(true, Ordering::Release);
     }
 
+    /// Announces the stop behind this node's last events. Returns whether it did. Blocking.
+    pub fn announce_stop(&self) -> bool {
+        let Some(tracker) = &mut self.backfill.known.lock().tracker else { return false };
+
+        // The members rely on the wait of the next start, so the ledger must have the stop first.
+        tracker.ledger.has_stopped = true;
+        tracker.store(&self.backfill.journal);
+        tracker.ledger.has_stopped = tracker.is_stored();
+
+        self.backfill.announce(tracker);
+        tracker.ledger.has_stopped
+    }
+
+    /// Returns whether a member's last batch has announced its stop.
+    pub fn has_announced_stop(&self, node_id: u64) -> bool {
+        coverage_of(&self.backfill.journal, Some(node_id)).contains_key(&Note::Stopped.id(0, 0))
+    }
+
+    /// Returns whether members may rely on this node to wait at its start.
+    pub fn starts_quiet(&self) -> bool {
+        self.backfill.starts_quiet.load(Ordering::Acquire)
+    }
+
+    /// Returns the other nodes that have ever sent this node a batch. Blocking.
+    pub fn known_origins(&self) -> Vec<u64> {
+        [self.backfill.journal.windows().origins(), self.backfill.known_writers()].concat()
+    }
+}
+
+impl Backfill {
     /// Returns whether no further decision may be recorded. Call it under the plan's lock.
     pub fn has_stopped(&self) -> bool {
         self.has_stopped.load(Ordering::Acquire)
     }
 
-    /// Announces the stop behind this node's last events. Returns whether it did. Blocking.
-    pub fn announce_stop(&self) -> bool {
-        let Some(book) = &mut self.known.lock().book else { return false };
-
-        // The members rely on the wait of the next start, so the ledger must have the stop first.
-        book.ledger.has_stopped = true;
-        book.store(&self.journal);
-        book.ledger.has_stopped = book.is_stored();
-
-        self.announce(book);
-        book.ledger.has_stopped
-    }
-
-    /// Returns whether a member's last batch has announced its stop.
-    pub fn has_announced_stop(&self, node_id: u64) -> bool {
-        coverage_of(&self.journal, Some(node_id)).contains_key(&Note::Stopped.id(0, 0))
-    }
-
     /// Notes the journal that a member writes, and the end of its join.
-    pub(super) fn follow_member(&self, book: &mut Book, peer: &WindowPeer, coverage: &Coverage) {
+    pub(super) fn follow_member(
+        &self,
+        tracker: &mut Tracker,
+        peer: &WindowPeer,
+        coverage: &Coverage,
+    ) {
         if let Some(journal) =
             inventory_of(&self.journal, Some(peer.node_id)).and_then(|inventory| inventory.written)
         {
-            let earlier = book.ledger.writers.insert(peer.node_id, journal);
+            let earlier = tracker.ledger.writers.insert(peer.node_id, journal);
 
             // The transfer of the member's new parts has dropped the counts of its earlier journal.
             if let Some(earlier) = earlier.filter(|earlier| *earlier != journal)
-                && book.ledger.abandoned.len() < ABANDONED_MAX
+                && tracker.ledger.abandoned.len() < ABANDONED_MAX
             {
-                book.ledger.abandoned.insert(earlier, clock::now().0);
+                tracker.ledger.abandoned.insert(earlier, clock::now().0);
             }
         }
 
@@ -93,26 +116,26 @@ impl Backfill {
     }
 
     /// Sets and ends the marks of removed members.
-    pub(super) fn follow_departures(&self, book: &mut Book, others: &Inventories) {
-        book.ledger.windows.values_mut().for_each(|entry| entry.removal_ms = None);
+    pub(super) fn follow_departures(&self, tracker: &mut Tracker, others: &Inventories) {
+        tracker.ledger.windows.values_mut().for_each(|entry| entry.removal_ms = None);
 
         for gone in self.peers.departures().iter() {
-            let adoption = others.find_adoption(book, gone.node_id);
+            let adoption = others.find_adoption(tracker, gone.node_id);
             if let Some(adoption) = adoption
                 && self.journal.windows().is_adopted(gone.node_id)
                 && !self.peers.is_settled(gone.node_id)
             {
-                self.follow_heir(book, gone, adoption);
+                self.follow_heir(tracker, gone, adoption);
             }
 
             if !self.peers.is_settled(gone.node_id) {
-                self.mark_unfilled(book, gone, adoption);
+                self.mark_unfilled(tracker, gone, adoption);
             }
         }
     }
 
     /// Notes that the heir's part has brought the counts of a removed member.
-    fn follow_heir(&self, book: &Book, gone: &Departure, adoption: Adoption) {
+    fn follow_heir(&self, tracker: &Tracker, gone: &Departure, adoption: Adoption) {
         let mut adopted = gone.clone();
         let received =
             if adoption.frozen == Frozen::All { Holding::Complete } else { Holding::Partial };
@@ -120,7 +143,7 @@ impl Backfill {
             if *holding == Holding::Absent {
                 *holding = received;
             }
-            if self.is_imported(book, gone, flow) {
+            if self.is_imported(tracker, gone, flow) {
                 *holding = Holding::Complete;
             }
         }
@@ -135,19 +158,19 @@ impl Backfill {
     }
 
     /// Returns the other nodes that have sent a batch, also if a crash has lost it. Blocking.
-    pub fn known_writers(&self) -> Vec<u64> {
+    pub(super) fn known_writers(&self) -> Vec<u64> {
         let known = self.known.lock();
-        known.book.iter().flat_map(|book| book.ledger.writers.keys()).copied().collect()
+        known.tracker.iter().flat_map(|tracker| tracker.ledger.writers.keys()).copied().collect()
     }
 
     /// Marks the windows that lack records of a removed member, until an owner's scan marks them.
-    fn mark_unfilled(&self, book: &mut Book, gone: &Departure, adoption: Option<Adoption>) {
+    fn mark_unfilled(&self, tracker: &mut Tracker, gone: &Departure, adoption: Option<Adoption>) {
         let store = self.journal.windows();
-        let had_batches = book.ledger.writers.contains_key(&gone.node_id)
+        let had_batches = tracker.ledger.writers.contains_key(&gone.node_id)
             || store.cursor(gone.node_id).epoch() != 0;
         let coverage = coverage_of(&self.journal, Some(gone.node_id));
 
-        let of_member = book
+        let of_member = tracker
             .inheritances
             .iter()
             .filter(|(id, _)| u64::from(JournalId(**id).node()) == gone.node_id);
@@ -155,7 +178,7 @@ impl Backfill {
         let lacks_past = |window: WindowId| match adoption {
             Some(_)
                 if store.is_adopted(gone.node_id)
-                    || book.ledger.adoptions.contains_key(&gone.node_id) =>
+                    || tracker.ledger.adoptions.contains_key(&gone.node_id) =>
             {
                 absent.iter().any(|(_, known)| known.shares.of(window).offset != WHOLE)
             }
@@ -163,9 +186,9 @@ impl Backfill {
             _ => had_batches && !is_filled(&coverage, window),
         };
 
-        for (window, entry) in &mut book.ledger.windows {
+        for (window, entry) in &mut tracker.ledger.windows {
             let Some(flow) = &entry.flow else { continue };
-            let first_ms = book.ledger.first_events_ms.get(flow).copied();
+            let first_ms = tracker.ledger.first_events_ms.get(flow).copied();
             if first_ms <= Some(gone.removed_at.0) && lacks_past(*window) {
                 entry.removal_ms = entry.removal_ms.max(Some(gone.removed_at.0));
             }
@@ -173,7 +196,7 @@ impl Backfill {
     }
 
     /// Returns whether an import has completed a flow since the last event of a removed member.
-    fn is_imported(&self, book: &Book, gone: &Departure, flow: &str) -> bool {
+    fn is_imported(&self, tracker: &Tracker, gone: &Departure, flow: &str) -> bool {
         let newest = self.journal.windows().newest_event(gone.node_id, Scope::of_flow(flow));
         let gap_start = newest.unwrap_or(gone.removed_at);
 
@@ -183,6 +206,6 @@ impl Backfill {
                 statement.from_ms <= gap_start.0 && gone.removed_at.0 <= statement.at_ms
             })
         };
-        book.ledger.windows.values().any(covers_gap)
+        tracker.ledger.windows.values().any(covers_gap)
     }
 }

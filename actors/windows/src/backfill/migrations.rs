@@ -4,17 +4,17 @@
 
 use std::collections::BTreeMap;
 
-use verdict_journal::{Journal, JournalId, Place};
+use verdict_journal::{Journal, JournalId, Place as Offset};
 use verdict_windows::lag::{Departure, Holding};
 use verdict_windows::{RESTORED_ORIGINS, Scope};
 
-use super::book::Book;
 use super::coverage::{BACKFILLING, COMPLETE, Coverage, Note, coverage_of};
 use super::inherited::{Inheritance, JournalEnd};
 use super::inventory::{Inventory, Share, Shares, Skipped, WHOLE};
 use super::ledger::WindowId;
+use super::tracker::Tracker;
 
-fn counted_share(offset: Place, missing_until_ms: Option<i64>) -> Share {
+fn counted_share(offset: Offset, missing_until_ms: Option<i64>) -> Share {
     Share {
         offset,
         skipped: Skipped::Counted,
@@ -36,7 +36,7 @@ pub(super) fn read_inventory(coverage: &Coverage, known: &[WindowId]) -> Invento
     let mut journals = BTreeMap::new();
     for id in inherited.map(i64::cast_unsigned).chain(written) {
         let windows = coverage.keys().chain(known).filter_map(|&window| {
-            let offset = Place(value(Note::Offset, id, window)?.cast_unsigned());
+            let offset = Offset(value(Note::Offset, id, window)?.cast_unsigned());
             Some((window, counted_share(offset, value(Note::Loss, id, window))))
         });
         let heirs = u32::from(Some(id) != written);
@@ -48,12 +48,12 @@ pub(super) fn read_inventory(coverage: &Coverage, known: &[WindowId]) -> Invento
 /// Converts the coverage of an origin for its heir, with what the heir's ledger has about the windows.
 pub(super) fn complete_inventory(
     own: &Journal,
-    book: &Book,
+    tracker: &Tracker,
     origin: u64,
     inherited: &[Journal],
 ) -> Inventory {
     let coverage = coverage_of(own, Some(origin));
-    let known: Vec<WindowId> = book.ledger.windows.keys().copied().collect();
+    let known: Vec<WindowId> = tracker.ledger.windows.keys().copied().collect();
     let mut inventory = read_inventory(&coverage, &known);
 
     // The first coverages named no journal.
@@ -70,7 +70,7 @@ pub(super) fn complete_inventory(
     }
 
     for (window, share) in inventory.journals.values_mut().flat_map(|shares| &mut shares.windows) {
-        if let Some(entry) = book.ledger.windows.get(window) {
+        if let Some(entry) = tracker.ledger.windows.get(window) {
             share.flow = entry.flow.as_deref().map(Scope::of_flow);
             share.in_valkey = entry.in_valkey;
         }
@@ -79,37 +79,39 @@ pub(super) fn complete_inventory(
 }
 
 /// Returns whether an earlier release has left a removed member's part to count as it is.
-pub(super) fn keeps_part(book: &Book, gone: &Departure, is_settled: bool) -> bool {
+pub(super) fn keeps_part(tracker: &Tracker, gone: &Departure, is_settled: bool) -> bool {
     let is_of_member = |id: &u64| u64::from(JournalId(*id).node()) == gone.node_id;
     is_settled
         || gone.flows.values().any(|holding| *holding == Holding::Complete)
-        || book.inheritances.keys().any(|id| is_of_member(id) && book.has_begun(*id))
+        || tracker.inheritances.keys().any(|id| is_of_member(id) && tracker.has_begun(*id))
 }
 
 /// Describes the journals that an earlier release has inherited. Their cursors stay as they are.
-pub(super) fn add_inheritances(book: &mut Book, inherited: &[Journal]) {
+pub(super) fn add_inheritances(tracker: &mut Tracker, inherited: &[Journal]) {
     for journal in inherited {
         let id = journal.id().0;
-        let has_cursors = book.progress.contains_key(&Note::Keeps.id(id, 0));
-        if !has_cursors && book.ledger.writers.values().any(|written| *written == id) {
+        let has_cursors = tracker.progress.contains_key(&Note::Keeps.id(id, 0));
+        if !has_cursors && tracker.ledger.writers.values().any(|written| *written == id) {
             // The handover of its writer has not begun.
             continue;
         }
 
         let mut shares = Shares { heirs: 1, ..Shares::default() };
-        if !book.ledger.abandoned.contains_key(&id) {
+        if !tracker.ledger.abandoned.contains_key(&id) {
             shares.others.skipped = Skipped::Counted;
         }
-        for (&window, entry) in book.ledger.windows.iter().filter(|_| !has_cursors) {
+        for (&window, entry) in tracker.ledger.windows.iter().filter(|_| !has_cursors) {
             if entry.stopped.is_none() && entry.inherited_ms.max(entry.removal_ms).is_none() {
                 shares.windows.insert(window, counted_share(WHOLE, None));
             }
         }
 
-        let place = journal.places().end;
-        let end =
-            JournalEnd { place, at_ms: journal.last_frame_ms(place).max(book.expired_ms(journal)) };
-        book.inheritances.insert(id, Inheritance { shares, end: Some(end) });
+        let offset = journal.places().end;
+        let end = JournalEnd {
+            offset,
+            at_ms: journal.last_frame_ms(offset).max(tracker.expired_ms(journal)),
+        };
+        tracker.inheritances.insert(id, Inheritance { shares, end: Some(end) });
     }
 }
 

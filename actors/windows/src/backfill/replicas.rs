@@ -13,7 +13,7 @@ use verdict_rules::window::{WindowMeasure, WindowSpan};
 use verdict_supervision::clock;
 use verdict_windows::{Event, EventValue, ReplicaScan, Scope};
 
-use super::Backfill;
+use super::Members;
 use super::coverage::{Note, coverage_of, inventory_of};
 use super::inherited::{JournalEnd, Pass};
 use super::inventory::{Share, Skipped, WHOLE};
@@ -76,18 +76,18 @@ fn is_kept_in(state: &ServingState, counter: &Counter, region: &str) -> bool {
     regions.is_some_and(|regions| allows_region(regions, region))
 }
 
-impl Backfill {
+impl Members<'_> {
     /// Returns the windows that a member did not count when it sent its last batch.
     pub fn windows_new_to(&self, state: &ServingState, peer: &WindowPeer) -> Vec<WindowId> {
-        let coverage = coverage_of(&self.journal, Some(peer.node_id));
-        let store = self.journal.windows();
+        let coverage = coverage_of(&self.backfill.journal, Some(peer.node_id));
+        let store = self.backfill.journal.windows();
         let is_in_transfer = coverage.is_empty() && store.origins().contains(&peer.node_id);
         if is_in_transfer || store.cursor(peer.node_id).is_in_backlog() {
             // The pages so far have brought an unknown share of its counts.
             return Vec::new();
         }
 
-        let plan = self.plan.read();
+        let plan = self.backfill.plan.read();
         let kept =
             plan.counters.values().filter(|counter| is_kept_in(state, counter, &peer.region));
 
@@ -104,12 +104,15 @@ impl Backfill {
         journal: JournalId,
     ) -> Vec<ReplicaGap> {
         let member = owner.node_id;
-        let inventory = inventory_of(&self.journal, Some(member)).unwrap_or_default();
+        let inventory = inventory_of(&self.backfill.journal, Some(member)).unwrap_or_default();
 
         let mut gaps = Vec::new();
         for window in self.windows_new_to(state, owner) {
-            let scan =
-                self.journal.windows().replica_scan(member, Note::Offset.id(journal.0, window));
+            let scan = self
+                .backfill
+                .journal
+                .windows()
+                .replica_scan(member, Note::Offset.id(journal.0, window));
             let counted = inventory.journals.get(&journal.0).map(|shares| shares.of(window).offset);
             let from = scan.offset.map(Place).max(counted);
             if from != Some(WHOLE) {
@@ -133,14 +136,14 @@ impl Backfill {
         query: ReplicaQuery,
         region: &str,
     ) -> Result<Option<ReplicaPage>, RecordReadError> {
-        let counter = self.plan.read().counters.get(&query.window).cloned();
+        let counter = self.backfill.plan.read().counters.get(&query.window).cloned();
         let Some(counter) = counter.filter(|counter| is_kept_in(sources.state, counter, region))
         else {
             return Ok(None);
         };
 
         let end = journal.places().end;
-        let readers = self.plan.read().readers_of(counter.flow());
+        let readers = self.backfill.plan.read().readers_of(counter.flow());
         let job = Job {
             flow: counter.flow().to_owned(),
             readers,
@@ -152,7 +155,7 @@ impl Backfill {
             flow_start: None,
             corrupted: Vec::new(),
             carries: false,
-            pass: Some(Pass { journal, end: JournalEnd { place: end, at_ms: None } }),
+            pass: Some(Pass { journal, end: JournalEnd { offset: end, at_ms: None } }),
             first_event_ms: None,
             inherited: Vec::new(),
         };
@@ -166,14 +169,15 @@ impl Backfill {
     /// Counts a page, unless its member has returned or is removed. Returns whether it did. Blocking.
     pub fn add_from_replica(&self, gap: &ReplicaGap, page: ReplicaPage) -> bool {
         // A removal drops the events under this lock.
-        let _known = self.known.lock();
-        let is_removed = self.peers.departures().iter().any(|gone| gone.node_id == gap.member);
+        let _known = self.backfill.known.lock();
+        let is_removed =
+            self.backfill.peers.departures().iter().any(|gone| gone.node_id == gap.member);
         if is_removed || page.next <= gap.query.from {
             return false;
         }
 
         let events: Vec<Event> = page.events.into_iter().map(ReplicaEvent::into_event).collect();
-        let store = self.journal.windows();
+        let store = self.backfill.journal.windows();
         store.add_from_replica(&gap.scan, page.scope, &events, page.next.0, clock::now())
     }
 }

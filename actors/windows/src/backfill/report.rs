@@ -6,10 +6,10 @@ use verdict_decisions::CompiledFlow;
 use verdict_supervision::clock;
 
 use super::Backfill;
-use super::book::Book;
 use super::coverage::{BACKFILLING, coverage_of, partial_until_ms};
 use super::ledger::{Cause, date_loss};
 use super::plan::{Counter, Plan, window_id};
+use super::tracker::Tracker;
 use crate::peers::WindowPeer;
 
 /// Maximum warnings about windows in a status.
@@ -36,8 +36,8 @@ fn describe_cause(cause: &Cause) -> String {
 }
 
 /// Describes what this node's part of a backfilled window lacks at present.
-fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
-    let loss = book.loss(counter.id)?;
+fn describe_loss(tracker: &Tracker, counter: &Counter) -> Option<String> {
+    let loss = tracker.loss(counter.id)?;
     let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
         if loss.cause == Cause::RemovedMember {
@@ -71,33 +71,41 @@ fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
 }
 
 /// Logs the end of a window's backfill.
-pub(super) fn log_end(book: &mut Book, counter: &Counter) {
-    if book.next_unread(counter.id).is_some() {
+pub(super) fn log_end(tracker: &mut Tracker, counter: &Counter) {
+    if tracker.next_unread(counter.id).is_some() {
         return;
     }
     let (flow, window) = (&**counter.reader.name(), &counter.read.text);
-    let records = book.records.remove(&counter.id).unwrap_or(0);
+    let records = tracker.records.remove(&counter.id).unwrap_or(0);
     // The backfill of another window may still rename the series that are left.
-    let is_open =
-        book.has_gap() && book.loss(counter.id).is_some_and(|it| it.cause == Cause::NotCarried);
-    match describe_loss(book, counter).filter(|_| !is_open) {
+    let is_open = tracker.has_gap()
+        && tracker.loss(counter.id).is_some_and(|it| it.cause == Cause::NotCarried);
+    match describe_loss(tracker, counter).filter(|_| !is_open) {
         Some(loss) => tracing::warn!(flow, window, records, loss, "a window is filled in part"),
         None if records > 0 => tracing::info!(flow, window, records, "a window is filled"),
         None => {}
     }
 }
 
-impl Backfill {
+/// The sentences about incomplete windows, each with its remedy.
+pub struct Report<'a> {
+    pub(crate) backfill: &'a Backfill,
+}
+
+impl Report<'_> {
     /// Returns a sentence for each window that lacks events of the past, here or on a member.
     pub fn warnings(&self, state: &ServingState) -> Vec<String> {
-        let (known, plan) = (self.known.lock(), self.plan.read());
-        let Some(book) = &known.book else { return Vec::new() };
-        let roster = self.peers.roster();
-        let members: Vec<_> =
-            roster.iter().map(|it| (it, coverage_of(&self.journal, Some(it.node_id)))).collect();
+        let (known, plan) = (self.backfill.known.lock(), self.backfill.plan.read());
+        let Some(tracker) = &known.tracker else { return Vec::new() };
+        let roster = self.backfill.peers.roster();
+        let members: Vec<_> = roster
+            .iter()
+            .map(|it| (it, coverage_of(&self.backfill.journal, Some(it.node_id))))
+            .collect();
         let is_away = |peer: &WindowPeer| {
-            let lag = self.peers.lag_of(peer.node_id);
-            !peer.quiet.is_new() && lag.is_none_or(|lag| lag > self.peers.last_counts_wait())
+            let lag = self.backfill.peers.lag_of(peer.node_id);
+            !peer.quiet.is_new()
+                && lag.is_none_or(|lag| lag > self.backfill.peers.last_counts_wait())
         };
         let of_members = |counter: &Counter| {
             let regions = state.regions_of_flow(counter.flow()).unwrap_or_default();
@@ -121,14 +129,16 @@ impl Backfill {
                 .then(|| format!("{verb} on node {}: see the status of that node", peer.node_id))
         };
         let describe = |counter: &Counter| {
-            let text = match book.next_unread(counter.id) {
+            let text = match tracker.next_unread(counter.id) {
                 Some(gap) => format!(
                     "is being filled from the journal (records read: {}, segments left: {}): \
                      responses say windows_partial until that ends",
-                    book.records.get(&counter.id).unwrap_or(&0),
-                    gap.pass.map_or(&self.journal, |pass| &pass.journal).segments_in(&gap.range)
+                    tracker.records.get(&counter.id).unwrap_or(&0),
+                    gap.pass
+                        .map_or(&self.backfill.journal, |pass| &pass.journal)
+                        .segments_in(&gap.range)
                 ),
-                None => describe_loss(book, counter).or_else(|| of_members(counter))?,
+                None => describe_loss(tracker, counter).or_else(|| of_members(counter))?,
             };
             Some(format!("{} of flow {} {text}", counter.read.text, counter.reader.name()))
         };
@@ -143,7 +153,7 @@ impl Backfill {
     /// Returns a sentence for each removed member whose last events a window may lack.
     fn describe_removals(&self, plan: &Plan) -> Vec<String> {
         let mut warnings = Vec::new();
-        for gone in self.peers.departures().iter() {
+        for gone in self.backfill.peers.departures().iter() {
             let mut counters = plan.counters.values();
             if counters.any(|counter| {
                 gone.leaves_gap(counter.flow(), counter.read.window_ms, clock::now())
@@ -162,8 +172,9 @@ impl Backfill {
     /// Returns a sentence for each window of a flow that is not served yet, if this node can already
     /// see that the window will lack events. Blocking.
     pub fn findings(&self, flow: &CompiledFlow, serving: &ServingState) -> Vec<String> {
-        let known = self.known.lock();
-        let Some(book) = &known.book else {
+        let Backfill { known, ages, journal, .. } = self.backfill;
+        let known = known.lock();
+        let Some(tracker) = &known.tracker else {
             drop(known);
             let describe = |text| {
                 format!(
@@ -171,19 +182,19 @@ impl Backfill {
                      on, and responses say windows_partial until it is as old as it is long"
                 )
             };
-            return self.ages.young_windows(flow).into_iter().map(describe).collect();
+            return ages.young_windows(flow).into_iter().map(describe).collect();
         };
         let new = flow.windows().iter();
-        let new = new.filter(|read| !book.ledger.windows.contains_key(&window_id(flow, read)));
+        let new = new.filter(|read| !tracker.ledger.windows.contains_key(&window_id(flow, read)));
         let findings = new.filter_map(|read| {
             let counted = read.counted_flow(flow.name());
             let (schema, start) =
-                (serving.flows.get(counted)?.flow.schema(), book.ledger.flows.get(counted)?);
+                (serving.flows.get(counted)?.flow.schema(), tracker.ledger.flows.get(counted)?);
             let mut fields = flow.window_fields(read).into_iter();
             let cause = match fields.find(|name| schema.slot(name).is_none()) {
-                Some(name) if self.ages.has_decided(counted) => Cause::Field(name.to_owned()),
+                Some(name) if ages.has_decided(counted) => Cause::Field(name.to_owned()),
                 _ => {
-                    let since = self.journal.dropped_after(counted, start.place)?;
+                    let since = journal.dropped_after(counted, start.offset)?;
                     let until_ms = date_loss(read.window_ms, since.0, clock::now().0);
                     let matters = partial_until_ms(read.span(), until_ms) > clock::now().0;
                     matters.then_some(Cause::Retention)?

@@ -12,7 +12,8 @@ use verdict_config::{Code, Schema, TimestampMs};
 use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord, WindowEvent};
 use verdict_journal::{
-    Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, RecordReadError, StoredRecord,
+    Counted, DecisionId, Journal, LabelTarget, PastEvents, Place as Offset, RecordReadError,
+    StoredRecord,
 };
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
@@ -55,11 +56,11 @@ pub(super) struct Job {
     pub readers: Vec<Arc<CompiledFlow>>,
     pub window_ms: u64,
     pub counts_labels: bool,
-    pub range: Range<Place>,
+    pub range: Range<Offset>,
     /// The offset before which no record is of the flow.
-    pub flow_start: Option<Place>,
+    pub flow_start: Option<Offset>,
     /// The segments with lost records.
-    pub corrupted: Vec<Range<Place>>,
+    pub corrupted: Vec<Range<Offset>>,
     /// Whether series under the node's own names are renamed.
     pub carries: bool,
     /// `None` for this node's own journal.
@@ -82,7 +83,7 @@ pub(super) struct Scanned {
     /// The events for Valkey, by window.
     pub for_valkey: BTreeMap<u64, PastEvents>,
     /// The offset from which the next step reads.
-    pub next: Place,
+    pub next: Offset,
     /// In the order of the job's windows.
     pub losses: Vec<Option<Loss>>,
     pub records: u64,
@@ -177,11 +178,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Pauses beside decisions. Returns `false` if the step must end before the frame at `place`.
-    fn admit(&mut self, place: Place) -> bool {
+    /// Pauses beside decisions. Returns `false` if the step must end before the frame at `offset`.
+    fn admit(&mut self, offset: Offset) -> bool {
         let records = self.found.records;
         if records >= STEP_RECORDS_MAX || (records > 0 && Instant::now() > self.deadline) {
-            self.found.next = place;
+            self.found.next = offset;
             return false;
         }
         if let Some(pause) = self.pace.pause_due(Instant::now(), self.own.records_written()) {
@@ -207,11 +208,15 @@ impl<'a> Scan<'a> {
         }
     }
 
-    fn read_records(&mut self, range: Range<Place>, flows: &[&str]) -> Result<(), RecordReadError> {
+    fn read_records(
+        &mut self,
+        range: Range<Offset>,
+        flows: &[&str],
+    ) -> Result<(), RecordReadError> {
         let page = self.journal.records_in(flows, &range)?;
         self.found.next = page.next;
-        for (place, row) in page.rows {
-            if !self.add_row(place, DecisionId(row.id), row.at_ms)? {
+        for (offset, row) in page.rows {
+            if !self.add_row(offset, DecisionId(row.id), row.at_ms)? {
                 break;
             }
         }
@@ -221,14 +226,14 @@ impl<'a> Scan<'a> {
     /// Adds a decision or an imported row. Returns `false` if the step ends before it.
     fn add_row(
         &mut self,
-        place: Place,
+        offset: Offset,
         id: DecisionId,
         at_ms: i64,
     ) -> Result<bool, RecordReadError> {
         if at_ms < self.oldest_ms {
             self.lose_all(self.oldest_ms, &Cause::Age);
-        } else if self.admit(place) {
-            let read = self.add_record(place, id, at_ms);
+        } else if self.admit(offset) {
+            let read = self.add_record(offset, id, at_ms);
             self.accept(read, at_ms)?;
         } else {
             return Ok(false);
@@ -237,22 +242,23 @@ impl<'a> Scan<'a> {
     }
 
     /// Reads the outcomes of a range, and the imported rows, which have their label in them.
-    fn read_outcomes(&mut self, range: Range<Place>) -> Result<(), RecordReadError> {
+    fn read_outcomes(&mut self, range: Range<Offset>) -> Result<(), RecordReadError> {
         let outcomes = self.journal.targets_in(&range)?;
         let imports = self.journal.records_in(&[&import_flow(&self.job.flow)], &range)?;
         let next = outcomes.next.min(imports.next);
-        let labelled = outcomes.rows.into_iter().filter_map(|(place, target)| match target {
-            LabelTarget::Decision(id) => Some((place, (id, None))),
+        let labelled = outcomes.rows.into_iter().filter_map(|(offset, target)| match target {
+            LabelTarget::Decision(id) => Some((offset, (id, None))),
             LabelTarget::Unit(_) => None,
         });
         let imported = imports.rows.into_iter();
-        let imported = imported.map(|(place, row)| (place, (DecisionId(row.id), Some(row.at_ms))));
+        let imported =
+            imported.map(|(offset, row)| (offset, (DecisionId(row.id), Some(row.at_ms))));
         let rows: BTreeMap<_, _> = labelled.chain(imported).filter(|row| row.0 < next).collect();
         self.found.next = next;
-        for (place, (id, imported_ms)) in rows {
+        for (offset, (id, imported_ms)) in rows {
             let goes_on = match imported_ms {
-                Some(at_ms) => self.add_row(place, id, at_ms)?,
-                None => self.admit(place) && self.add_outcome(place, id).map(|()| true)?,
+                Some(at_ms) => self.add_row(offset, id, at_ms)?,
+                None => self.admit(offset) && self.add_outcome(offset, id).map(|()| true)?,
             };
             if !goes_on {
                 break;
@@ -263,22 +269,22 @@ impl<'a> Scan<'a> {
 
     fn add_record(
         &mut self,
-        place: Place,
+        offset: Offset,
         id: DecisionId,
         at_ms: i64,
     ) -> Result<(), RecordReadError> {
-        let Some((stored, counted)) = self.journal.get(id)?.zip(self.journal.counted_at(place)?)
+        let Some((stored, counted)) = self.journal.get(id)?.zip(self.journal.counted_at(offset)?)
         else {
             self.lose_all(at_ms, &Cause::Unreadable);
             return Ok(());
         };
         if stored.flow != self.job.flow {
-            return self.add_import(place, &stored, &counted);
+            return self.add_import(offset, &stored, &counted);
         }
         let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.counted_at(), stored.at) {
             self.check_fields(&stored, &record, record.open.counted_at())?;
-            self.add_events(place, stored.written_at(), &counted, |reader| {
+            self.add_events(offset, stored.written_at(), &counted, |reader| {
                 reader.window_events(&record)
             });
         }
@@ -291,13 +297,14 @@ impl<'a> Scan<'a> {
         stored: &StoredRecord,
     ) -> Result<Option<DecisionRecord>, RecordReadError> {
         let record = self.journal.decode_decision(stored)?;
-        let is_double = is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
-        Ok((!is_double).then_some(record))
+        let is_duplicate =
+            is_decided_again(&record.open) || self.journal.is_taken_out(stored.id)?;
+        Ok((!is_duplicate).then_some(record))
     }
 
     fn add_import(
         &mut self,
-        place: Place,
+        offset: Offset,
         stored: &StoredRecord,
         counted: &Counted,
     ) -> Result<(), RecordReadError> {
@@ -309,18 +316,18 @@ impl<'a> Scan<'a> {
             return Ok(());
         };
         let job = self.job;
-        self.add_events(place, stored.written_at(), counted, |reader| {
+        self.add_events(offset, stored.written_at(), counted, |reader| {
             row.events(reader, &job.flow)
         });
         Ok(())
     }
 
-    /// Adds the label that the outcome at `place` gave its decision.
-    fn add_outcome(&mut self, place: Place, id: DecisionId) -> Result<(), RecordReadError> {
+    /// Adds the label that the outcome at `offset` gave its decision.
+    fn add_outcome(&mut self, offset: Offset, id: DecisionId) -> Result<(), RecordReadError> {
         let (outcomes, unreadable) = self.journal.label_outcomes(LabelTarget::Decision(id))?;
-        let Some(position) = outcomes.iter().position(|outcome| outcome.place == place) else {
+        let Some(position) = outcomes.iter().position(|outcome| outcome.place == offset) else {
             if unreadable > 0 {
-                self.lose_all(self.journal.newest_time_at(place).0, &Cause::Unreadable);
+                self.lose_all(self.journal.newest_time_at(offset).0, &Cause::Unreadable);
             }
             return Ok(());
         };
@@ -354,7 +361,7 @@ impl<'a> Scan<'a> {
             };
             let standing = labels.iter().filter(|label| label.withdrawn_by.is_none());
             let mut of_outcome = standing.filter(|label| label.outcome == position);
-            of_outcome.try_for_each(|label| self.add_label(place, label, stored.written_at()))
+            of_outcome.try_for_each(|label| self.add_label(offset, label, stored.written_at()))
         };
         let read = add();
         self.accept(read, received_ms)
@@ -389,17 +396,17 @@ impl<'a> Scan<'a> {
 
     fn add_label_frame(&mut self, journal: &Journal, once: u128) -> Result<(), RecordReadError> {
         let job = self.job;
-        let Some((place, events)) = self.own.inherited_label(journal, once, &job.flow)? else {
+        let Some((offset, events)) = self.own.inherited_label(journal, once, &job.flow)? else {
             return Ok(());
         };
-        let place = if journal.id() == self.journal.id() { place } else { Place::default() };
+        let offset = if journal.id() == self.journal.id() { offset } else { Offset::default() };
 
         for event in events.into_iter().filter(|event| !event.in_valkey) {
             let is_wanted = |(counter, share): (&Counter, &Share)| {
                 matches!(share.skipped, Skipped::Frozen { .. })
                     && counter.read.span() == Some(event.span)
                     && WindowMeasure::of(counter.read.function) == event.measure
-                    && !share.skipped.has_frozen(place, event.span, event.at)
+                    && !share.skipped.has_frozen(offset, event.span, event.at)
             };
             if job.counters.iter().zip(&job.shares).any(is_wanted) {
                 self.found.past.add_named(event);
@@ -412,12 +419,12 @@ impl<'a> Scan<'a> {
     /// later outcome of the decision would count the label again.
     fn add_label(
         &mut self,
-        outcome: Place,
+        outcome: Offset,
         label: &LabelEvents,
         recorded: TimestampMs,
     ) -> Result<(), RecordReadError> {
         let mut events = label.events.clone();
-        let mut place = outcome;
+        let mut offset = outcome;
         if self.job.pass.is_none() {
             label.append(self.own, &self.job.flow, recorded)?;
         } else {
@@ -426,7 +433,7 @@ impl<'a> Scan<'a> {
             events.retain(|event| {
                 !counted_here.contains(&self.own.series(&self.job.flow, &event.read, &event.key))
             });
-            place = self.journal.place_of_window_events(label.once)?.unwrap_or(outcome);
+            offset = self.journal.place_of_window_events(label.once)?.unwrap_or(outcome);
         }
 
         let mut counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
@@ -434,7 +441,7 @@ impl<'a> Scan<'a> {
             // An earlier heir has such frames too.
             counted.extend(journal.window_events_once(label.once)?.unwrap_or_default());
         }
-        self.add_events(place, recorded, &counted.into(), |_| events.clone());
+        self.add_events(offset, recorded, &counted.into(), |_| events.clone());
         Ok(())
     }
 
@@ -442,7 +449,7 @@ impl<'a> Scan<'a> {
     /// counted under an old name.
     fn add_events(
         &mut self,
-        place: Place,
+        offset: Offset,
         recorded: TimestampMs,
         counted: &Counted,
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
@@ -460,7 +467,7 @@ impl<'a> Scan<'a> {
             let series = journal.series(reader.name(), read, &event.key);
             let is_skipped = match share.skipped {
                 Skipped::Counted => counted.contains(reader.name(), read, series),
-                other => read.span().is_some_and(|span| other.has_frozen(place, span, event.at)),
+                other => read.span().is_some_and(|span| other.has_frozen(offset, span, event.at)),
             };
             if is_skipped {
                 continue;

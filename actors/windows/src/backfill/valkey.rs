@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use verdict_config::TimestampMs;
 use verdict_decisions::CompiledFlow;
-use verdict_journal::{Journal, JournalError, PastEvents, Place, RecordReadError};
+use verdict_journal::{Journal, JournalError, PastEvents, Place as Offset, RecordReadError};
 use verdict_rules::window::WindowSpan;
 use verdict_supervision::clock;
 use verdict_windows::Frozen;
 
-use super::book::Book;
 use super::coverage::partial_until_ms;
 use super::ledger::{Cursor, Entry, WindowId, date_loss};
 use super::scan::{Job, Scan, Sources};
+use super::tracker::Tracker;
 use super::{Backfill, coverage, report};
 
 /// The pause of a backfill whose last frame has not reached Valkey.
@@ -30,7 +30,7 @@ pub(crate) struct ValkeyWindows {
 }
 
 /// Returns the cursor after the last step that a journal has of a backfill from an offset. Blocking.
-fn last_step(journal: &Journal, cursor_id: WindowId, from: Place) -> Result<Cursor, JournalError> {
+fn last_step(journal: &Journal, cursor_id: WindowId, from: Offset) -> Result<Cursor, JournalError> {
     let mut last = Cursor { filled: from, loss: None };
     while let Some((_, bytes)) = journal.find_fill(cursor_id, last.filled)? {
         let next: Cursor = coverage::decode(&bytes);
@@ -45,7 +45,7 @@ fn last_step(journal: &Journal, cursor_id: WindowId, from: Place) -> Result<Curs
 impl Backfill {
     pub(crate) fn valkey_windows(&self) -> ValkeyWindows {
         let known = self.known.lock();
-        let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
+        let entries = known.tracker.iter().flat_map(|tracker| tracker.ledger.windows.values());
 
         let mut windows = ValkeyWindows { counting_ms: Vec::new(), longest_ms: None };
         for entry in entries.filter(|entry| entry.in_valkey) {
@@ -60,7 +60,11 @@ impl Backfill {
 
     fn cursor_of(&self, window: WindowId) -> Cursor {
         let known = self.known.lock();
-        known.book.as_ref().and_then(|book| book.progress.get(&window).cloned()).unwrap_or_default()
+        known
+            .tracker
+            .as_ref()
+            .and_then(|tracker| tracker.progress.get(&window).cloned())
+            .unwrap_or_default()
     }
 
     /// Backfills a part of one gap. Blocking.
@@ -92,8 +96,8 @@ impl Backfill {
                 &events,
                 &coverage::encode(&cursor),
             )?;
-            if let Some(book) = &mut self.known.lock().book {
-                *book.records.entry(counter.id).or_default() += scanned.records;
+            if let Some(tracker) = &mut self.known.lock().tracker {
+                *tracker.records.entry(counter.id).or_default() += scanned.records;
             }
         }
         self.journal.add_past(&job.flow, scanned.past, None);
@@ -117,7 +121,7 @@ impl Backfill {
             let mut next = known.clone();
             for journal in job.inherited.iter().filter(has_key) {
                 let id = if journal.id() == pass.journal.id() { counter.id } else { cursor_id };
-                for from in [Place::default(), next.filled] {
+                for from in [Offset::default(), next.filled] {
                     let last = last_step(journal, id, from)?;
                     next.filled = next.filled.max(last.filled);
                     last.loss.into_iter().for_each(|loss| loss.raise(&mut next.loss));
@@ -144,7 +148,7 @@ impl Backfill {
         let mut has_frame = false;
         for counter in &job.counters {
             let cursor_id = job.cursor_id(counter);
-            let Some((place, cursor)) =
+            let Some((offset, cursor)) =
                 self.journal.find_fill(cursor_id, self.cursor_of(cursor_id).filled)?
             else {
                 continue;
@@ -153,19 +157,19 @@ impl Backfill {
             let cursor: Cursor = coverage::decode(&cursor);
             let is_last = cursor.filled >= job.range.end;
             // The members treat the window as complete as soon as this node announces that.
-            if is_last && !self.journal.valkey().waiting.is_sent(place.after().0) {
+            if is_last && !self.journal.valkey().waiting.is_sent(offset.after().0) {
                 std::thread::sleep(SENDING_PAUSE);
                 break;
             }
-            let Some(book) = &mut self.known.lock().book else { break };
-            book.progress.insert(cursor_id, cursor);
-            self.journal.add_past(&job.flow, PastEvents::default(), Some(book.encode_note()));
+            let Some(tracker) = &mut self.known.lock().tracker else { break };
+            tracker.progress.insert(cursor_id, cursor);
+            self.journal.add_past(&job.flow, PastEvents::default(), Some(tracker.encode_note()));
             if is_last {
-                if let Some(entry) = book.ledger.windows.get_mut(&counter.id) {
-                    entry.last_step = Some(place);
+                if let Some(entry) = tracker.ledger.windows.get_mut(&counter.id) {
+                    entry.last_step = Some(offset);
                 }
-                self.announce(book);
-                report::log_end(book, counter);
+                self.announce(tracker);
+                report::log_end(tracker, counter);
             }
         }
         Ok(has_frame)
@@ -174,7 +178,7 @@ impl Backfill {
     /// Returns whether Valkey may still have counts of a flow that has left it.
     pub(crate) fn was_in_valkey(&self, flow: &CompiledFlow) -> bool {
         let known = self.known.lock();
-        let entries = known.book.iter().flat_map(|book| book.ledger.windows.values());
+        let entries = known.tracker.iter().flat_map(|tracker| tracker.ledger.windows.values());
         let mut left = entries
             .filter(|it| it.in_valkey && it.stopped.is_some())
             .filter_map(|it| it.flow.as_deref());
@@ -188,66 +192,66 @@ impl Backfill {
 
     /// Records that a generation in Valkey has counts of lost records. Blocking.
     pub(crate) fn mark_stale(&self, generation: i64) -> Result<(), JournalError> {
-        let Some(book) = &mut self.known.lock().book else { return Ok(()) };
-        if book.ledger.generation.id == generation && book.ledger.stale_ms.is_none() {
-            book.ledger.mark_stale(clock::now().0);
-            self.announce(book);
+        let Some(tracker) = &mut self.known.lock().tracker else { return Ok(()) };
+        if tracker.ledger.generation.id == generation && tracker.ledger.stale_ms.is_none() {
+            tracker.ledger.mark_stale(clock::now().0);
+            self.announce(tracker);
         }
-        book.try_store(&self.journal)
+        tracker.try_store(&self.journal)
     }
 
     /// Begins the next generation in Valkey, unless the present one is younger than the loss, or the loss
     /// has left all windows. Without room for the refill, it only ends a mark that needs none. Blocking.
     pub(crate) fn end_stale(&self, born_ms: i64, has_room: bool) {
-        let Some(book) = &mut self.known.lock().book else { return };
-        let Some(stale_ms) = book.ledger.stale_ms else { return };
+        let Some(tracker) = &mut self.known.lock().tracker else { return };
+        let Some(stale_ms) = tracker.ledger.stale_ms else { return };
 
         let now = clock::now();
         let includes_loss = |entry: &Entry| {
             entry.in_valkey && now.0 < partial_until_ms(WindowSpan::new(entry.window_ms), stale_ms)
         };
-        if born_ms <= stale_ms && book.ledger.windows.values().any(includes_loss) {
+        if born_ms <= stale_ms && tracker.ledger.windows.values().any(includes_loss) {
             if !has_room {
                 return;
             }
 
-            let (next, dropped) = book.ledger.generation.next(book.ledger.frozen(), now);
+            let (next, dropped) = tracker.ledger.generation.next(tracker.ledger.frozen(), now);
             if let Frozen::Until(until_ms) = dropped {
-                self.lose_in_valkey(book, |_| Some(TimestampMs(until_ms)));
+                self.lose_in_valkey(tracker, |_| Some(TimestampMs(until_ms)));
             }
             tracing::warn!(
                 generation = next.id,
                 "Valkey has counts of lost records, and is refilled under a new prefix"
             );
-            book.ledger.generation = next;
+            tracker.ledger.generation = next;
         }
 
-        book.ledger.stale_ms = None;
-        self.announce(book);
+        tracker.ledger.stale_ms = None;
+        self.announce(tracker);
     }
 
     /// Returns whether a start has skipped records in a range.
-    pub(crate) fn has_corrupted(&self, range: Range<Place>) -> bool {
+    pub(crate) fn has_corrupted(&self, range: Range<Offset>) -> bool {
         let known = self.known.lock();
         known
-            .book
+            .tracker
             .iter()
-            .flat_map(|book| &book.ledger.corrupted)
+            .flat_map(|tracker| &tracker.ledger.corrupted)
             .any(|it| it.start < range.end && range.start < it.end)
     }
 
     /// Records the time until which Valkey has lost the events of each flow for good. Blocking.
     pub(crate) fn record_valkey_loss(&self, until: impl Fn(&str) -> Option<TimestampMs>) {
-        let Some(book) = &mut self.known.lock().book else { return };
-        self.lose_in_valkey(book, until);
-        if !book.is_stored() {
-            self.announce(book);
+        let Some(tracker) = &mut self.known.lock().tracker else { return };
+        self.lose_in_valkey(tracker, until);
+        if !tracker.is_stored() {
+            self.announce(tracker);
         }
     }
 
-    fn lose_in_valkey(&self, book: &mut Book, until: impl Fn(&str) -> Option<TimestampMs>) {
+    fn lose_in_valkey(&self, tracker: &mut Tracker, until: impl Fn(&str) -> Option<TimestampMs>) {
         let now_ms = clock::now().0;
-        for entry in book.ledger.windows.values_mut().filter(|entry| entry.in_valkey) {
+        for entry in tracker.ledger.windows.values_mut().filter(|entry| entry.in_valkey) {
             let Some(flow) = entry.flow.as_deref() else { continue };
             let Some(TimestampMs(mut until_ms)) = until(flow) else { continue };
             if self.first_events.get(flow).is_none_or(|first| first.0 <= until_ms) {

@@ -20,14 +20,14 @@ pub(super) struct Gap {
     /// The present stage has the entries received after this time; `i64::MIN` for the last one.
     pub stage_after_ms: i64,
     /// The offset before which it has sent them.
-    pub stage_place: u64,
+    pub stage_offset: u64,
 }
 
 impl Gap {
     /// Returns whether the lane still lacks an entry.
     pub fn contains(&self, placed: &Placed) -> bool {
         let received_ms = placed.entry.source.received_ms;
-        let is_sent = received_ms > self.stage_after_ms && placed.place < self.stage_place;
+        let is_sent = received_ms > self.stage_after_ms && placed.place < self.stage_offset;
         (self.start..self.end).contains(&placed.place)
             && received_ms <= self.received_ms
             && !is_sent
@@ -37,13 +37,13 @@ impl Gap {
 /// How much of one journal a lane has. An absent cursor is all zeros.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Cursor {
-    pub place: u64,
+    pub offset: u64,
     /// The time at which the sending process opened the journal. The holder of a replica writes the
     /// time of the replica's newest frame, negated.
     pub run: i64,
     /// The earliest time at which any member is known to have used Valkey.
     pub started_ms: i64,
-    /// The server's time before which the journal recorded nothing beyond `place`.
+    /// The server's time before which the journal recorded nothing beyond `offset`.
     pub complete_ms: i64,
     /// The offset after the newest entry. A cursor of the first layout lacks it.
     pub entries_end: Option<u64>,
@@ -62,12 +62,12 @@ impl Cursor {
                 received_ms: signed(7)?,
                 events_ms: signed(8)?,
                 stage_after_ms: signed(9)?,
-                stage_place: unsigned(10)?,
+                stage_offset: unsigned(10)?,
             })
         };
 
         Some(Self {
-            place: unsigned(0)?,
+            offset: unsigned(0)?,
             run: signed(1)?,
             started_ms: signed(2)?,
             complete_ms: signed(3)?,
@@ -78,12 +78,12 @@ impl Cursor {
 
     /// Returns the bytes that a write compares.
     pub fn encode_expected(&self) -> Vec<u8> {
-        self.encode(vec![self.place.cast_signed(), self.run])
+        self.encode(vec![self.offset.cast_signed(), self.run])
     }
 
     /// Returns its bytes without `complete_ms`, which the server sets.
     pub fn encode_next(&self) -> Vec<u8> {
-        self.encode(vec![self.place.cast_signed(), self.run, self.started_ms])
+        self.encode(vec![self.offset.cast_signed(), self.run, self.started_ms])
     }
 
     fn encode(&self, mut words: Vec<i64>) -> Vec<u8> {
@@ -91,25 +91,25 @@ impl Cursor {
         if let Some(gap) = self.gap {
             words.extend([gap.start.cast_signed(), gap.end.cast_signed()]);
             words.extend([gap.received_ms, gap.events_ms]);
-            words.extend([gap.stage_after_ms, gap.stage_place.cast_signed()]);
+            words.extend([gap.stage_after_ms, gap.stage_offset.cast_signed()]);
         }
         words.into_iter().flat_map(i64::to_le_bytes).collect()
     }
 
     /// Moves it to the offset at which another process continues. The frames from there on are new.
-    pub fn resume_at(&mut self, place: u64) {
-        self.place = place;
-        self.entries_end = self.entries_end.map(|end| end.min(place));
+    pub fn resume_at(&mut self, offset: u64) {
+        self.offset = offset;
+        self.entries_end = self.entries_end.map(|end| end.min(offset));
         if let Some(gap) = &mut self.gap {
-            gap.start = gap.start.min(place);
-            gap.end = gap.end.min(place);
-            gap.stage_place = gap.stage_place.min(place);
+            gap.start = gap.start.min(offset);
+            gap.end = gap.end.min(offset);
+            gap.stage_offset = gap.stage_offset.min(offset);
         }
     }
 
     /// Moves it over the next entries, and keeps those that go with it. The others belong to the gap.
     pub fn advance(&mut self, entries: &mut Vec<Placed>, end: u64) {
-        self.place = end;
+        self.offset = end;
         if let Some((known, last)) = self.entries_end.as_mut().zip(entries.last()) {
             *known = last.place + 1;
         }
@@ -128,7 +128,7 @@ impl Cursor {
     /// Moves the stage over the next entries, and keeps those of the stage.
     pub fn advance_stage(&mut self, entries: &mut Vec<Placed>, end: u64) {
         let Some(gap) = &mut self.gap else { return };
-        gap.stage_place = end.min(gap.end);
+        gap.stage_offset = end.min(gap.end);
 
         entries.retain(|placed| {
             let received_ms = placed.entry.source.received_ms;
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_cursor_has_the_released_bytes_until_it_is_extended() {
-        let released = Cursor { place: 1, run: 2, started_ms: 3, ..Cursor::default() };
+        let released = Cursor { offset: 1, run: 2, started_ms: 3, ..Cursor::default() };
         let extended = Cursor { entries_end: Some(4), ..released };
         let gap = Gap {
             start: 5,
@@ -152,7 +152,7 @@ mod tests {
             received_ms: 7,
             events_ms: 8,
             stage_after_ms: i64::MIN,
-            stage_place: 9,
+            stage_offset: 9,
         };
         let with_gap = Cursor { gap: Some(gap), ..extended };
 

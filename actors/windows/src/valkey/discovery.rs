@@ -317,7 +317,7 @@ async fn ask_standalone(client: &Client, link: &Link) -> RedisResult<Report> {
 
     let cursors: Vec<Cursor> = fields.values().filter_map(|value| Cursor::decode(value)).collect();
     let ages: Vec<u64> = cursors.iter().map(|cursor| now_ms.abs_diff(cursor.complete_ms)).collect();
-    let offsets = cursors.iter().map(|cursor| cursor.place).fold(0, u64::saturating_add);
+    let offsets = cursors.iter().map(|cursor| cursor.offset).fold(0, u64::saturating_add);
     let rank = rank_by_use(&ages, offsets, client.settings.partial_after_ms);
     Ok(Report::Primary(rank, Box::new(link.address.clone())))
 }

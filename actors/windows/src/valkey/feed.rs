@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_journal::{Journal, JournalId, Place};
+use verdict_journal::{Journal, JournalId, Place as Offset};
 use verdict_supervision::spawn;
 use verdict_windows::valkey::LANES;
 
@@ -17,7 +17,7 @@ pub struct Replica {
     /// The member that writes it.
     pub owner: u64,
     /// The offset after its newest frame.
-    pub end: Place,
+    pub end: Offset,
     /// Whether it has every older frame.
     pub is_complete: bool,
     /// Whether no member writes the journal any more.
@@ -38,20 +38,20 @@ pub(super) struct Feed {
     /// The name of this sender in cursors.
     pub run: i64,
     /// The end of the frames that a replica has from its owner; `None` if this node is the owner.
-    pub replica_end: Option<Place>,
+    pub replica_end: Option<Offset>,
 }
 
 /// Returns the offset from which the owner of a journal must send. A copy or an old disk ends before
 /// the cursor of an earlier process, and writes other frames from there.
-pub(super) fn next_place(journal: &Journal, cursor: &Cursor) -> u64 {
+pub(super) fn next_offset(journal: &Journal, cursor: &Cursor) -> u64 {
     let outbox = journal.valkey();
     let is_from_own_replica = cursor.run <= -outbox.opened_at.0;
     if cursor.run == outbox.opened_at.0 || is_from_own_replica {
-        return cursor.place;
+        return cursor.offset;
     }
 
     let unchanged = outbox.unchanged_until(cursor.run.saturating_abs());
-    cursor.place.min(unchanged.0).max(journal.valkey_from().0)
+    cursor.offset.min(unchanged.0).max(journal.valkey_from().0)
 }
 
 impl Feed {
@@ -59,7 +59,7 @@ impl Feed {
         Self { run: journal.valkey().opened_at.0, journal, replica_end: None }
     }
 
-    pub fn end(&self) -> Place {
+    pub fn end(&self) -> Offset {
         self.replica_end.unwrap_or_else(|| self.journal.places().end)
     }
 
@@ -81,16 +81,16 @@ impl Valkey {
     /// Returns the cursor from which a feed continues in a lane; `None` if it may not.
     pub(super) fn resume(&self, feed: &Feed, lane: usize) -> Option<Cursor> {
         let mut cursor = self.lanes[lane].view.load().cursor(feed.journal.id());
-        cursor.entries_end.get_or_insert(cursor.place);
+        cursor.entries_end.get_or_insert(cursor.offset);
 
-        let place = match feed.replica_end {
-            None => next_place(&feed.journal, &cursor),
+        let offset = match feed.replica_end {
+            None => next_offset(&feed.journal, &cursor),
             // A later process of the owner may have other frames at the replica's offsets.
             Some(_) if cursor.run.saturating_abs() > -feed.run => return None,
             Some(end) if cursor.gap.is_some_and(|gap| gap.end > end.0) => return None,
-            Some(_) => cursor.place.max(feed.journal.valkey_from().0),
+            Some(_) => cursor.offset.max(feed.journal.valkey_from().0),
         };
-        cursor.resume_at(place);
+        cursor.resume_at(offset);
         Some(cursor)
     }
 
@@ -132,7 +132,7 @@ impl Valkey {
             let cursor = view.cursor(replica.id);
             self.is_up(lane)
                 && self.is_silence(view.age_of(owner))
-                && (cursor.place < replica.end.0 || cursor.gap.is_some())
+                && (cursor.offset < replica.end.0 || cursor.gap.is_some())
         };
 
         replica.is_complete

@@ -17,7 +17,7 @@ use verdict_windows::{Frozen, Query};
 use super::Valkey;
 use super::client::Client;
 use super::cursor::Cursor;
-use super::feed::next_place;
+use super::feed::next_offset;
 use super::key_read::KeyRequest;
 use super::reading::Lookup;
 use super::scripts::LaneKeys;
@@ -80,7 +80,7 @@ impl Valkey {
         journal: &Journal,
         cursor: &Cursor,
     ) -> bool {
-        if cursor.entries_end <= Some(next_place(journal, cursor)) {
+        if cursor.entries_end <= Some(next_offset(journal, cursor)) {
             return true;
         }
 
@@ -113,7 +113,7 @@ impl Valkey {
 
             if entries.iter().any(|placed| placed.entry.has_frozen(frozen)) {
                 let cursor = read_cursor(client, keys, journal).await?;
-                let end = next_place(journal, &cursor);
+                let end = next_offset(journal, &cursor);
                 entries.retain_mut(|placed| {
                     if placed.place >= end || cursor.gap.is_some_and(|gap| gap.contains(placed)) {
                         return true;
@@ -159,7 +159,7 @@ impl Valkey {
                 client.earlier_keys(lane).filter(|(old, _)| old.frozen != Frozen::Nothing)
             {
                 let cursor = read_cursor(client, keys, journal).await?;
-                if cursor.gap.is_none() && cursor.place >= journal.places().start.0 {
+                if cursor.gap.is_none() && cursor.offset >= journal.places().start.0 {
                     kept = kept.max(old.frozen);
                 }
             }

@@ -18,7 +18,7 @@ use verdict_windows::valkey::{Content, Entry, Key, Source, grace_ms};
 use super::Valkey;
 use super::client::Client;
 use super::cursor::Cursor;
-use super::feed::next_place;
+use super::feed::next_offset;
 use super::key_read::KeyRequest;
 use super::view::View;
 use crate::peers::{Horizon, WindowPeer};
@@ -272,7 +272,7 @@ impl Valkey {
         }
 
         let cursor = Cursor::decode(&stored.cursor)?;
-        let sent = next_place(&self.journal, &cursor);
+        let sent = next_offset(&self.journal, &cursor);
         waiting.retain(|placed| placed.place >= sent);
 
         let known = view.cursor(journal);

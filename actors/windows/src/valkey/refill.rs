@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use verdict_config::TimestampMs;
-use verdict_journal::{Journal, JournalError, JournalId, Place, ValkeyErasures, ValkeyPage};
+use verdict_journal::{
+    Journal, JournalError, JournalId, Place as Offset, ValkeyErasures, ValkeyPage,
+};
 use verdict_supervision::{clock, spawn};
 use verdict_windows::Frozen;
 use verdict_windows::valkey::{LANES, Placed};
@@ -47,8 +49,8 @@ struct Need {
 impl Need {
     /// Returns the offset of the next entry. New entries go before those of a gap.
     fn start(&self) -> u64 {
-        let gap = self.cursor.gap.filter(|_| self.cursor.place >= self.floor);
-        gap.map_or(self.cursor.place, |gap| gap.stage_place)
+        let gap = self.cursor.gap.filter(|_| self.cursor.offset >= self.floor);
+        gap.map_or(self.cursor.offset, |gap| gap.stage_offset)
     }
 }
 
@@ -59,7 +61,7 @@ struct Page {
 
 /// Returns the time until which a journal has dropped records after an offset, unless frozen buckets
 /// have them all.
-fn expired(journal: &Journal, flow: &str, from: Place, frozen: Frozen) -> Option<TimestampMs> {
+fn expired(journal: &Journal, flow: &str, from: Offset, frozen: Frozen) -> Option<TimestampMs> {
     journal.dropped_after(flow, from).filter(|until| Frozen::Until(until.0) > frozen)
 }
 
@@ -104,7 +106,7 @@ impl Valkey {
         // A batch stores its view before it raises the floor.
         let floor = feed.floor(lane);
         let cursor = self.resume(feed, lane)?;
-        (cursor.place < floor || cursor.gap.is_some()).then_some(Need { lane, cursor, floor })
+        (cursor.offset < floor || cursor.gap.is_some()).then_some(Need { lane, cursor, floor })
     }
 
     fn needs(&self, feed: &Feed) -> Vec<Need> {
@@ -197,7 +199,7 @@ impl Valkey {
             let starts = needs.iter().map(Need::start);
             let from = if refill.prefers_newest { starts.max() } else { starts.min() }?;
 
-            let mut page = self.read_page(feed, Place(from)..end, frozen).await?;
+            let mut page = self.read_page(feed, Offset(from)..end, frozen).await?;
             refill.erasures = self.read_erasures(feed, &page, refill.erasures).await?;
             page.entries.retain(|placed| !refill.erasures.covers(placed));
 
@@ -217,7 +219,7 @@ impl Valkey {
         needs: &[Need],
         frozen: Frozen,
     ) -> Option<bool> {
-        let origin = |cursor: &Cursor| cursor.gap.map_or(cursor.place, |gap| gap.start);
+        let origin = |cursor: &Cursor| cursor.gap.map_or(cursor.offset, |gap| gap.start);
         let mut lanes = Vec::new();
         let mut oldest = u64::MAX;
         for need in needs {
@@ -234,7 +236,7 @@ impl Valkey {
         let backfill = Arc::clone(&self.backfill);
         let journal = feed.journal.clone();
         let record = move || {
-            backfill.record_valkey_loss(|flow| expired(&journal, flow, Place(oldest), frozen))
+            backfill.record_valkey_loss(|flow| expired(&journal, flow, Offset(oldest), frozen))
         };
         spawn::blocking("valkey", record).await.ok()?;
 
@@ -251,7 +253,7 @@ impl Valkey {
     }
 
     /// Reads the first entries in a range that have not expired, and records those that are gone.
-    async fn read_page(&self, feed: &Feed, range: Range<Place>, frozen: Frozen) -> Option<Page> {
+    async fn read_page(&self, feed: &Feed, range: Range<Offset>, frozen: Frozen) -> Option<Page> {
         let backfill = Arc::clone(&self.backfill);
         let journal = feed.journal.clone();
         let is_owner = feed.replica_end.is_none();
@@ -261,7 +263,7 @@ impl Valkey {
             let page = match journal.valkey_page(&range) {
                 Ok(page) => page,
                 Err(JournalError::Corrupted { .. }) => {
-                    let next = range.end.min(Place::new(start.segment() + 1, 0));
+                    let next = range.end.min(Offset::new(start.segment() + 1, 0));
                     ValkeyPage { next, has_loss: true, ..ValkeyPage::default() }
                 }
                 Err(error) => return Err(error.to_string()),
@@ -342,7 +344,7 @@ impl Valkey {
         let mut entries: Vec<Placed> = page.entries.iter().filter(is_needed).cloned().collect();
 
         let mut next = need.cursor;
-        if next.place < need.floor {
+        if next.offset < need.floor {
             next.advance(&mut entries, page.range.end);
         } else {
             next.advance_stage(&mut entries, page.range.end);

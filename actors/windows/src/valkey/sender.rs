@@ -17,7 +17,7 @@ use verdict_windows::valkey::{LANES, Placed};
 use super::Valkey;
 use super::client::Client;
 use super::cursor::Cursor;
-use super::feed::{Feed, next_place};
+use super::feed::{Feed, next_offset};
 use super::view::Times;
 use super::writing::{Step, Write, Written};
 
@@ -68,7 +68,7 @@ impl Valkey {
     /// Returns whether a lane's cursor is before entries that only the journal has.
     pub(super) fn is_behind(&self, journal: &Journal, lane: usize) -> bool {
         let floor = journal.valkey().waiting.floor(lane);
-        next_place(journal, &self.lanes[lane].view.load().cursor(journal.id())) < floor
+        next_offset(journal, &self.lanes[lane].view.load().cursor(journal.id())) < floor
     }
 
     pub(super) fn fail(&self, lanes: &[usize], cause: String) {
@@ -140,7 +140,7 @@ impl Valkey {
         let feed = &round.feed;
         let Some(mut next) = self.resume(feed, lane) else { return };
         let waiting = &feed.journal.valkey().waiting;
-        let Some((mut entries, end)) = waiting.batch(lane, next.place, round.end) else { return };
+        let Some((mut entries, end)) = waiting.batch(lane, next.offset, round.end) else { return };
         next.advance(&mut entries, end);
 
         // The other members know nothing of this node's inherited journals.
@@ -250,7 +250,7 @@ impl Valkey {
         }
 
         lane.view.store(Arc::new(view));
-        journal.valkey().waiting.confirm(number, next_place(journal, &cursor));
+        journal.valkey().waiting.confirm(number, next_offset(journal, &cursor));
         journal.valkey().waiting.expire_local(number, clock::now());
         true
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use verdict_config::time::DAY_MS;
-use verdict_journal::{Place, ValkeyExtent};
+use verdict_journal::{Place as Offset, ValkeyExtent};
 use verdict_rules::window::past_needed_ms;
 
 use super::cursor::{Cursor, Gap};
@@ -18,7 +18,7 @@ const RESERVE_MS: i64 = 1_000;
 struct Stage {
     after_ms: i64,
     /// The offset before which all frames are older.
-    place: u64,
+    offset: u64,
 }
 
 pub(super) struct Plan {
@@ -36,7 +36,7 @@ impl Plan {
 
         if let Some(longest_ms) = windows.longest_ms {
             let grace_ms = longest_ms.cast_signed().min(DAY_MS);
-            plan.needed_from = plan.stage_from(start_of(longest_ms) - grace_ms - RESERVE_MS).place;
+            plan.needed_from = plan.stage_from(start_of(longest_ms) - grace_ms - RESERVE_MS).offset;
         }
 
         // After a step of the clock, all new entries would wait for the gap.
@@ -49,7 +49,7 @@ impl Plan {
         for window_ms in windows.counting_ms.iter().rev() {
             let stage = plan.stage_from(start_of(*window_ms));
             if plan.is_worthwhile(stage, next) {
-                next = stage.place;
+                next = stage.offset;
                 plan.stages.insert(0, stage);
             }
         }
@@ -69,8 +69,8 @@ impl Plan {
         let after_ms = events_ms - ahead_ms.max(extent.ahead_ms);
 
         let first = extent.segments.iter().find(|segment| segment.newest_ms > after_ms);
-        let place = first.map_or(extent.end, |segment| Place::new(segment.number, 0));
-        Stage { after_ms, place: place.0 }
+        let offset = first.map_or(extent.end, |segment| Offset::new(segment.number, 0));
+        Stage { after_ms, offset: offset.0 }
     }
 
     /// Returns the newest time of an event that was received by a time.
@@ -81,12 +81,12 @@ impl Plan {
     }
 
     /// Returns the bytes of the journal before an offset.
-    fn position(&self, place: u64) -> u64 {
-        let place = Place(place).min(self.extent.end);
+    fn position(&self, offset: u64) -> u64 {
+        let offset = Offset(offset).min(self.extent.end);
         let segments = &self.extent.segments;
-        match segments.get(segments.partition_point(|one| one.number < place.segment())) {
-            Some(one) if one.number == place.segment() => {
-                one.bytes_before + u64::from(place.offset())
+        match segments.get(segments.partition_point(|one| one.number < offset.segment())) {
+            Some(one) if one.number == offset.segment() => {
+                one.bytes_before + u64::from(offset.offset())
             }
             Some(later) => later.bytes_before,
             None => 0,
@@ -98,15 +98,15 @@ impl Plan {
     }
 
     fn is_worthwhile(&self, stage: Stage, start: u64) -> bool {
-        let own_bytes = self.bytes_in(stage.place..self.extent.end.0);
-        self.bytes_in(start..stage.place) >= own_bytes.max(DEFERRED_BYTES_MIN)
+        let own_bytes = self.bytes_in(stage.offset..self.extent.end.0);
+        self.bytes_in(start..stage.offset) >= own_bytes.max(DEFERRED_BYTES_MIN)
     }
 
     /// Returns the gap of the entries in a range that were received by a time, at its first stage.
     fn gap(&self, Range { start, end }: Range<u64>, received_ms: i64) -> Gap {
-        let last = Stage { after_ms: i64::MIN, place: start.max(self.needed_from) };
+        let last = Stage { after_ms: i64::MIN, offset: start.max(self.needed_from) };
         let is_next =
-            |stage: &Stage| stage.after_ms < received_ms && self.is_worthwhile(*stage, last.place);
+            |stage: &Stage| stage.after_ms < received_ms && self.is_worthwhile(*stage, last.offset);
         let stage = self.stages.iter().copied().find(is_next).unwrap_or(last);
 
         Gap {
@@ -115,7 +115,7 @@ impl Plan {
             received_ms,
             events_ms: self.events_ms(received_ms),
             stage_after_ms: stage.after_ms,
-            stage_place: stage.place.min(end),
+            stage_offset: stage.offset.min(end),
         }
     }
 
@@ -127,21 +127,21 @@ impl Plan {
     /// a stage. The outbox has the entries from `floor` on.
     pub fn jump(&self, cursor: Cursor, floor: u64) -> Option<Cursor> {
         if let Some(gap) = cursor.gap {
-            let has_ended = gap.stage_place >= gap.end;
+            let has_ended = gap.stage_offset >= gap.end;
             return has_ended.then(|| Cursor { gap: self.after_stage(&gap), ..cursor });
         }
 
         let end = floor.min(self.extent.end.0);
-        if cursor.place < self.needed_from.min(end) {
-            return Some(Cursor { place: self.needed_from.min(end), ..cursor });
+        if cursor.offset < self.needed_from.min(end) {
+            return Some(Cursor { offset: self.needed_from.min(end), ..cursor });
         }
 
-        let has_stage = self.stages.iter().any(|stage| self.is_worthwhile(*stage, cursor.place));
-        let is_long = self.bytes_in(cursor.place..end) >= DEFERRED_BYTES_MIN;
+        let has_stage = self.stages.iter().any(|stage| self.is_worthwhile(*stage, cursor.offset));
+        let is_long = self.bytes_in(cursor.offset..end) >= DEFERRED_BYTES_MIN;
         (has_stage && is_long && cursor.entries_end.is_some()).then(|| Cursor {
-            place: end,
+            offset: end,
             entries_end: Some(end),
-            gap: Some(self.gap(cursor.place..end, self.newest_ms())),
+            gap: Some(self.gap(cursor.offset..end, self.newest_ms())),
             ..cursor
         })
     }
@@ -149,8 +149,8 @@ impl Plan {
     /// Returns the bytes of the journal that a lane still needs to be read.
     pub fn bytes_left(&self, cursor: &Cursor, floor: u64) -> u64 {
         let stages = std::iter::successors(cursor.gap, |gap| self.after_stage(gap));
-        let of_stages: u64 = stages.map(|gap| self.bytes_in(gap.stage_place..gap.end)).sum();
-        of_stages + self.bytes_in(cursor.place.max(self.needed_from)..floor)
+        let of_stages: u64 = stages.map(|gap| self.bytes_in(gap.stage_offset..gap.end)).sum();
+        of_stages + self.bytes_in(cursor.offset.max(self.needed_from)..floor)
     }
 }
 
@@ -171,8 +171,8 @@ mod tests {
     const HOURS: u64 = 1_000;
     const NOW_MS: i64 = HOURS.cast_signed() * HOUR_MS;
 
-    fn place(hour: u64) -> u64 {
-        Place::new(hour, 0).0
+    fn offset(hour: u64) -> u64 {
+        Offset::new(hour, 0).0
     }
 
     fn plan(window_hours: &[u64]) -> Plan {
@@ -183,7 +183,7 @@ mod tests {
         };
         let extent = ValkeyExtent {
             segments: (1..=HOURS).map(segment).collect(),
-            end: Place::new(HOURS, 9),
+            end: Offset::new(HOURS, 9),
             oldest_ms: 0,
             ahead_ms: 0,
             ahead_ms_max: 300_000,
@@ -207,7 +207,7 @@ mod tests {
             in_valkey: true,
         };
         let (key, entry) = Entry::of_frame(Source::new(1, None, received_ms), &[event]).remove(0);
-        Placed { place: place(hour), key, entry: Arc::new(entry) }
+        Placed { place: offset(hour), key, entry: Arc::new(entry) }
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         let skipped = plan.jump(Cursor::default(), u64::MAX).unwrap();
 
         // Nine hours of buckets, and eight of grace.
-        assert_eq!(skipped.place, place(HOURS - 17));
+        assert_eq!(skipped.offset, offset(HOURS - 17));
         assert_eq!(plan.jump(skipped, u64::MAX), None);
     }
 
@@ -225,13 +225,13 @@ mod tests {
         let plan = plan(&[1, 24, 2_000]);
         let floor = plan.extent.end.0;
         let mut journal: Vec<Placed> = (1..=HOURS).map(|hour| entry(hour, hour)).collect();
-        let empty = Cursor { place: place(1), entries_end: Some(0), ..Cursor::default() };
+        let empty = Cursor { offset: offset(1), entries_end: Some(0), ..Cursor::default() };
         let mut cursor = plan.jump(empty, floor).unwrap();
 
         // A new payment goes at once, and the removal of an old one waits.
         let mut sent = vec![entry(HOURS + 1, HOURS + 1), entry(HOURS + 2, 5)];
         journal.extend(sent.clone());
-        cursor.advance(&mut sent, place(HOURS + 3));
+        cursor.advance(&mut sent, offset(HOURS + 3));
 
         let mut sent_by_stage = Vec::new();
         while let Some(gap) = cursor.gap {
@@ -240,7 +240,7 @@ mod tests {
             assert!(missing.all(|one| one.entry.source.received_ms + 300_000 <= gap.events_ms));
             assert!(journal.iter().all(|one| gap.contains(one) != is_sent(&one)));
 
-            let range = gap.stage_place..gap.stage_place + place(100);
+            let range = gap.stage_offset..gap.stage_offset + offset(100);
             let mut page = journal.clone();
             page.retain(|one| range.contains(&one.place));
             cursor.advance_stage(&mut page, range.end);
@@ -253,7 +253,7 @@ mod tests {
         }
 
         assert_eq!(sent_by_stage, [3, 29, journal.len()]);
-        assert_eq!(sent.last().unwrap().place, place(HOURS + 2));
+        assert_eq!(sent.last().unwrap().place, offset(HOURS + 2));
         assert_eq!(plan.bytes_left(&cursor, floor), 0);
     }
 }

@@ -93,7 +93,7 @@ impl View {
         for (id, cursor) in &cursors {
             let node = u64::from(id.node());
             let is_current = heartbeats.get(&node) == seen.heartbeats.get(&node);
-            let end = cursor.entries_end.unwrap_or(cursor.place);
+            let end = cursor.entries_end.unwrap_or(cursor.offset);
 
             let entry = seen.journals.entry(id.0).or_default();
             if end > entry.end {
@@ -161,7 +161,7 @@ impl View {
     pub fn lost_entry_ms(&self, includes: impl Fn(u64) -> bool) -> Option<i64> {
         let lost = self.seen.journals.iter().filter(|(id, entry)| {
             let id = JournalId(**id);
-            includes(id.node().into()) && self.cursor(id).place < entry.end
+            includes(id.node().into()) && self.cursor(id).offset < entry.end
         });
         lost.map(|(_, entry)| entry.at_ms).max()
     }
@@ -176,9 +176,14 @@ mod tests {
 
     const NODE: u64 = 3;
 
-    fn observe(view: &View, [place, entries_end]: [u64; 2], complete_ms: i64, now_ms: i64) -> View {
+    fn observe(
+        view: &View,
+        [offset, entries_end]: [u64; 2],
+        complete_ms: i64,
+        now_ms: i64,
+    ) -> View {
         let cursor =
-            Cursor { place, entries_end: Some(entries_end), complete_ms, ..Cursor::default() };
+            Cursor { offset, entries_end: Some(entries_end), complete_ms, ..Cursor::default() };
         let times = Times { server_ms: now_ms, node_ms: now_ms, asked: Duration::ZERO };
         view.next(BTreeMap::from([(JournalId(NODE), cursor)]), times)
     }

@@ -1,7 +1,7 @@
 //! The duty that pulls the windows of every other member.
 //!
 //! Each member has a task of its own, so a slow or silent one delays no other. The duty itself
-//! follows the members, and takes doubles out.
+//! follows the members, and removes duplicates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,12 +77,12 @@ impl Duty for ExchangeWindows {
             set_lag_metric(*node_id, peers.lag_of(*node_id).unwrap_or(unknown));
         }
 
-        // A node that is left alone, or restored, still has doubles and the others' request ids.
+        // A node that is left alone, or restored, still has duplicates and the others' request ids.
         if self.pulling.is_empty() && !agent.runtime.windows().window_journal().shares_windows() {
             return Ok(Next::Change);
         }
 
-        take_out_doubles(agent).await?;
+        remove_duplicates(agent).await?;
         forget_old_requests(agent);
         Ok(if peers.is_idle() { Next::After(IDLE_PERIOD) } else { Next::Period })
     }
@@ -197,7 +197,7 @@ fn set_lag_metric(node_id: u64, lag: Duration) {
     metrics::gauge!("verdict_windows_lag_seconds", "node" => node_id.to_string()).set(lag);
 }
 
-async fn take_out_doubles(Agent { cluster, runtime, .. }: &Agent) -> Result<(), ClusterError> {
+async fn remove_duplicates(Agent { cluster, runtime, .. }: &Agent) -> Result<(), ClusterError> {
     if runtime.windows().window_journal().windows().doubles(1).is_empty() {
         // A rate in Prometheus needs the zero.
         metrics::counter!("verdict_window_doubles_total").increment(0);
@@ -206,7 +206,7 @@ async fn take_out_doubles(Agent { cluster, runtime, .. }: &Agent) -> Result<(), 
 
     let runtime = runtime.clone();
     let taken =
-        cluster.inner.windows.run_blocking(move || runtime.windows().take_out_doubles()).await?;
+        cluster.inner.windows.run_blocking(move || runtime.windows().remove_duplicates()).await?;
     metrics::counter!("verdict_window_doubles_total").increment(taken?);
     Ok(())
 }
@@ -368,7 +368,7 @@ impl Receiver {
         let invalid = |error| ClusterError::new(Code::PeerMessageInvalid, format!("{error}"), true);
         let applied = applied.map_err(invalid)?;
         if applied.doubles > 0 {
-            take_out_doubles(&self.agent).await?;
+            remove_duplicates(&self.agent).await?;
         }
         Ok(applied.is_end)
     }

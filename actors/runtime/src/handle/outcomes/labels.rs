@@ -150,7 +150,7 @@ fn take_out(
 ) -> Result<(), RuntimeError> {
     let own = &core.journals.own;
     let complete =
-        core.windows.backfill.correct(flow, recorded, || label.take_out(own, flow, recorded))?;
+        core.windows.imports().correct(flow, recorded, || label.take_out(own, flow, recorded))?;
 
     // A running backfill may not have counted the label yet, so only the frame is certain.
     Ok(complete.unwrap_or_else(|| own.take_out_window_events(label.once))?)

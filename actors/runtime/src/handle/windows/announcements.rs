@@ -24,11 +24,11 @@ impl Windows<'_> {
     pub async fn start_sharing(self) -> Result<bool, RuntimeError> {
         let share = |core: &RuntimeCore| {
             if !core.journals.own.shares_windows() {
-                core.windows.backfill.set_owes_requests(true);
+                core.windows.members().set_owes_requests(true);
             }
 
             core.journals.own.share_windows(true)?;
-            Ok(core.windows.backfill.owes_requests())
+            Ok(core.windows.members().owes_requests())
         };
         self.handle.blocking("announcements", share).await
     }
@@ -40,7 +40,7 @@ impl Windows<'_> {
     pub async fn finish_own_announcements(self) -> Result<(), RuntimeError> {
         let finish = |core: &RuntimeCore| {
             core.journals.own.checkpoint_windows()?;
-            core.windows.backfill.set_owes_requests(false);
+            core.windows.members().set_owes_requests(false);
             Ok(())
         };
         self.handle.blocking("announcements", finish).await

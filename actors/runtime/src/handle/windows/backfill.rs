@@ -1,16 +1,13 @@
 //! The supervised worker that fills windows, and the installation of the window key.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
 
 use verdict_decisions::OpenRecord;
 use verdict_disk::state_files::OLD_SNAPSHOT;
 use verdict_journal::{Journal, JournalError};
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
-use verdict_window_counts::backfill::{Backfill, Sources};
-use verdict_window_counts::peers::WindowPeers;
+use verdict_window_counts::backfill::{Backfill, Sources, Task};
 use verdict_windows::Cursor;
 
 use crate::core::RuntimeCore;
@@ -18,13 +15,6 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
 use crate::recording::Recording;
-
-/// Interval between two looks for statements of other members.
-const IDLE_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval between two looks for old names, and between two attempts to write the ledger.
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// Pause after an error of the disk.
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Windows<'_> {
     /// Returns whether this node may have a backfill to finish.
@@ -59,7 +49,7 @@ impl Windows<'_> {
         );
         let record = |core: &RuntimeCore| {
             let now = verdict_supervision::clock::now();
-            core.windows.backfill.record_lost_events(now);
+            core.windows.recovery().record_lost_events(now);
             let folder = &core.journals.data_dir;
             Ok(OLD_SNAPSHOT
                 .write(folder, now.0.to_string().as_bytes())
@@ -77,80 +67,30 @@ impl Windows<'_> {
 /// Returns the child of the supervision tree that fills windows.
 pub(crate) fn backfill_child(core: &Arc<RuntimeCore>) -> ChildSpec {
     let backfill = Arc::clone(&core.windows.backfill);
-    let peers = Arc::clone(&core.windows.peers);
-    let journal = core.recording.journal.clone();
     let core = Arc::downgrade(core);
-    ChildSpec::background("filling", move || {
-        run(Arc::clone(&backfill), Arc::clone(&peers), journal.clone(), core.clone())
-    })
+    ChildSpec::background("filling", move || run(Arc::clone(&backfill), core.clone()))
 }
 
-async fn run(
-    backfill: Arc<Backfill>,
-    peers: Arc<WindowPeers>,
-    journal: Journal,
-    core: Weak<RuntimeCore>,
-) {
-    let mut seen = [0; 4];
-    let mut kept = Instant::now();
-    let mut has_added = false;
-
-    loop {
-        if let Some(core) = core.upgrade() {
-            *backfill.inherited.lock() = core.journals.owned().split_off(1);
-        }
-        let inherited = backfill.inherited.lock().len();
-        let version = [
-            journal.windows().coverage_version(),
-            peers.roster_version(),
-            peers.departures().iter().map(|gone| 1 + gone.flows.len() as u64).sum(),
-            inherited as u64,
-        ];
-        let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
-        if std::mem::replace(&mut seen, version) != version || is_due {
-            kept = if is_due { Instant::now() } else { kept };
-            let keep_up = move |core: &RuntimeCore| {
-                core.windows.backfill.keep_up(is_due);
-                Ok(())
-            };
-            blocking(&core, keep_up).await;
-        }
-        has_added |= backfill.needs_checkpoint.swap(false, Ordering::AcqRel);
-        if backfill.is_busy() {
-            match blocking(&core, step).await {
-                Some(added) => has_added |= added,
-                None => tokio::time::sleep(RETRY_INTERVAL).await,
-            }
-        } else if std::mem::take(&mut has_added) {
-            // Otherwise a crash would cost the same work again.
-            blocking(&core, |core| Ok(core.recording.journal.checkpoint_windows()?)).await;
-        } else {
-            drop(tokio::time::timeout(IDLE_INTERVAL, backfill.wake.notified()).await);
-        }
-    }
+async fn run(backfill: Arc<Backfill>, core: Weak<RuntimeCore>) {
+    let inherited = || core.upgrade().map(|core| core.journals.owned().split_off(1));
+    backfill.run(inherited, |task| perform(core.clone(), task)).await;
 }
 
-/// Runs work on a blocking thread, unless the node stops. Logs an error.
-async fn blocking<T: Send + 'static>(
-    core: &Weak<RuntimeCore>,
-    work: impl FnOnce(&RuntimeCore) -> Result<T, RuntimeError> + Send + 'static,
-) -> Option<T> {
+/// Runs a task on a blocking thread, unless the node stops. Logs an error.
+async fn perform(core: Weak<RuntimeCore>, task: Task) -> Option<bool> {
     let core = core.upgrade()?;
     // A drain closes the journal only after the work.
     let admitted = core.gate.admit()?;
     let running = spawn::blocking("filling", move || {
         let _admitted = admitted;
-        work(&core)
+        with_sources(&core, |sources| core.windows.backfill.perform(task, sources))
+            .map_err(RuntimeError::from)
     });
     let logged = |error: &RuntimeError| {
         let code = error.code();
         tracing::warn!(%code, %error, "windows cannot be filled and stay partial: check the disk, or Valkey");
     };
     running.await.ok()?.inspect_err(logged).ok()
-}
-
-fn step(core: &RuntimeCore) -> Result<bool, RuntimeError> {
-    Ok(with_sources(core, |sources| core.windows.backfill.step(sources))?)
 }
 
 /// Runs a scan with the parts of the node that it reads.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_journal::{Journal, StoredRecord};
+use verdict_journal::Journal;
 use verdict_window_counts::peers::WindowPeers;
 
 use crate::error::RuntimeError;
@@ -27,18 +27,9 @@ impl<'a> Windows<'a> {
     /// many had events. Blocking.
     ///
     /// # Errors
-    /// The errors of [`Journal::take_out_doubles`].
-    pub fn take_out_doubles(self) -> Result<u64, RuntimeError> {
-        let events_of = |stored: &StoredRecord| {
-            let Ok(record) = self.core.recording.decode(stored) else { return Vec::new() };
-            let readers = self.core.windows.backfill.plan().readers_of(&stored.flow);
-            readers.iter().flat_map(|reader| reader.window_events(&record)).collect()
-        };
-
-        let recording = &self.core.recording;
-        let doubles = recording.journal.counted_doubles();
-        let take_out = || recording.journal.take_out_doubles(&doubles, &events_of);
-        Ok(self.core.windows.backfill.take_out_doubles(&doubles, take_out)??)
+    /// The disk fails. The next call tries again.
+    pub fn remove_duplicates(self) -> Result<u64, RuntimeError> {
+        Ok(self.core.windows.remove_duplicates()?)
     }
 
     /// Sets the way to the first decisions of other members. Only the first call has an effect.

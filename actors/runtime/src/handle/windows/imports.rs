@@ -149,7 +149,7 @@ impl Windows<'_> {
     pub fn claim_import(self, marks: &[EventMark]) -> Elsewhere {
         let requests = marks.iter().map(|mark| mark.request).collect();
         Elsewhere {
-            _claim: self.core.windows.backfill.import_claims.add(requests),
+            _claim: self.core.windows.imports().claims().add(requests),
             ..Elsewhere::default()
         }
     }
@@ -171,7 +171,7 @@ impl Windows<'_> {
 
         // The claims come first, because a claim ends only after its records are written.
         let requests = marks.iter().map(|mark| mark.request).collect();
-        if self.core.windows.backfill.import_claims.contains_any(&requests) {
+        if self.core.windows.imports().claims().contains_any(&requests) {
             return Err(RuntimeError::Overloaded("an import of the same rows"));
         }
 
@@ -182,12 +182,7 @@ impl Windows<'_> {
                     marks.iter().map(|mark| has_event(core, *mark)).collect::<Result<_, _>>()?;
                 Ok(KnownEvents {
                     has,
-                    first_decision_ms: core
-                        .windows
-                        .backfill
-                        .import_turn
-                        .lock()
-                        .find(journal, &flow)?,
+                    first_decision_ms: core.windows.imports().lock().find(journal, &flow)?,
                 })
             })
             .await
@@ -213,7 +208,7 @@ impl Windows<'_> {
         if let Some(from) = complete_from.filter(|_| result.rejected.is_empty()) {
             self.handle
                 .blocking("import", move |core| {
-                    Ok(core.windows.backfill.state_complete(&flow, from)?)
+                    Ok(core.windows.imports().state_complete(&flow, from)?)
                 })
                 .await?;
         }
@@ -250,12 +245,12 @@ fn store(
     let elsewhere = &elsewhere.known;
 
     // A client that repeats a request may overtake its first one.
-    let mut turn = core.windows.backfill.import_turn.lock();
+    let mut turn = core.windows.imports().lock();
     let (state, marks) = (core.serving.state(), import.marks());
     let served = state.flows.get(&import.flow);
     let flow = &served.ok_or_else(|| RuntimeError::FlowNotFound(import.flow.clone()))?.flow;
     if let Some(oldest) = import.events.iter().map(|event| event.at).min() {
-        core.windows.backfill.note_import(&import.flow, oldest);
+        core.windows.imports().note_import(&import.flow, oldest);
     }
     let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
     let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();

@@ -1,7 +1,5 @@
 //! The runtime's side of orderly stops, removed members and accepted losses, as windows see them.
 
-use std::sync::atomic::Ordering;
-
 use verdict_config::TimestampMs;
 use verdict_journal::JournalId;
 use verdict_window_counts::backfill::{LostEvents, OpenHandover};
@@ -13,7 +11,7 @@ use crate::handle::parts::Windows;
 impl Windows<'_> {
     /// Makes all further decisions fail, also those that have begun. Blocking.
     pub fn stop_deciding(self) {
-        self.core.windows.backfill.stop_deciding();
+        self.core.windows.members().stop_deciding();
     }
 
     /// Returns whether no event of this node waits for Valkey.
@@ -30,31 +28,30 @@ impl Windows<'_> {
     /// Announces to the members that this node decides no more. Returns whether it did. Blocking.
     #[must_use]
     pub fn announce_stop(self) -> bool {
-        self.core.windows.backfill.announce_stop()
+        self.core.windows.members().announce_stop()
     }
 
     /// Returns whether a member's last batch has announced its stop.
     #[must_use]
     pub fn has_announced_stop(self, node_id: u64) -> bool {
-        self.core.windows.backfill.has_announced_stop(node_id)
+        self.core.windows.members().has_announced_stop(node_id)
     }
 
     /// Returns whether members may rely on this node to wait at its start.
     #[must_use]
     pub fn starts_quiet(self) -> bool {
-        self.core.windows.backfill.starts_quiet.load(Ordering::Acquire)
+        self.core.windows.members().starts_quiet()
     }
 
     /// Returns the other nodes that have ever sent this node a batch. Blocking.
     #[must_use]
     pub fn known_origins(self) -> Vec<u64> {
-        [self.window_journal().windows().origins(), self.core.windows.backfill.known_writers()]
-            .concat()
+        self.core.windows.members().known_origins()
     }
 
     /// Marks the windows that a member had not filled when it was removed. Blocking.
     pub fn follow_removals(self) {
-        self.core.windows.backfill.keep_up(false);
+        self.core.windows.recovery().follow_removals();
     }
 
     /// Returns the removed members whose counts have no heir, or whose marks only this node can end.
@@ -62,7 +59,7 @@ impl Windows<'_> {
     /// # Errors
     /// The node is shutting down.
     pub async fn open_handovers(self) -> Result<Vec<OpenHandover>, RuntimeError> {
-        self.handle.blocking("filling", |core| Ok(core.windows.backfill.open_handovers())).await
+        self.handle.blocking("filling", |core| Ok(core.windows.recovery().open_handovers())).await
     }
 
     /// Makes this node the heir of a removed member's counts, with the journals that it has of that member.
@@ -72,7 +69,7 @@ impl Windows<'_> {
     pub async fn adopt(self, gone: Departure) -> Result<(), RuntimeError> {
         let _admitted = self.handle.admit()?;
         let adopting = self.handle.blocking("filling", move |core| {
-            Ok(core.windows.backfill.adopt(&gone, core.journals.owned().split_off(1))?)
+            Ok(core.windows.recovery().adopt(&gone, core.journals.owned().split_off(1))?)
         });
         adopting.await
     }
@@ -83,7 +80,7 @@ impl Windows<'_> {
     /// The node is shutting down, or the disk fails.
     pub async fn settle(self, node_id: u64) -> Result<(), RuntimeError> {
         self.handle
-            .blocking("filling", move |core| Ok(core.windows.backfill.settle(node_id)?))
+            .blocking("filling", move |core| Ok(core.windows.recovery().settle(node_id)?))
             .await
     }
 
@@ -96,13 +93,9 @@ impl Windows<'_> {
         self,
         accepted: Vec<(JournalId, TimestampMs)>,
     ) -> Result<Option<LostEvents>, RuntimeError> {
-        let reviewing = self.handle.blocking("filling", move |core| {
-            for (journal, until) in accepted {
-                core.windows.backfill.accept_unreadable(journal, until);
-            }
-            core.windows.backfill.follow_repairs();
-            Ok(core.windows.backfill.lost_events())
-        });
+        let reviewing = self
+            .handle
+            .blocking("filling", move |core| Ok(core.windows.recovery().review_losses(&accepted)));
         reviewing.await
     }
 
@@ -112,7 +105,7 @@ impl Windows<'_> {
     /// The node is shutting down.
     pub async fn record_lost_events(self, until: TimestampMs) -> Result<(), RuntimeError> {
         let recording = self.handle.blocking("filling", move |core| {
-            core.windows.backfill.record_lost_events(until);
+            core.windows.recovery().record_lost_events(until);
             Ok(())
         });
         recording.await
@@ -124,7 +117,7 @@ impl Windows<'_> {
     /// The node is shutting down.
     pub async fn accept_lost_events(self, until_ms: i64) -> Result<(), RuntimeError> {
         let accepting = self.handle.blocking("filling", move |core| {
-            core.windows.backfill.accept_lost_events(until_ms);
+            core.windows.recovery().accept_lost_events(until_ms);
             Ok(())
         });
         accepting.await

@@ -12,13 +12,13 @@ impl Windows<'_> {
     /// Returns whether a window has begun to count since a member's last batch.
     #[must_use]
     pub fn has_window_new_to(self, peer: &WindowPeer) -> bool {
-        !self.core.windows.backfill.windows_new_to(&self.core.serving.state(), peer).is_empty()
+        !self.core.windows.members().windows_new_to(&self.core.serving.state(), peer).is_empty()
     }
 
     /// Returns what the windows lack of a journal whose owner is away.
     #[must_use]
     pub fn replica_gaps(self, owner: &WindowPeer, journal: JournalId) -> Vec<ReplicaGap> {
-        self.core.windows.backfill.replica_gaps(&self.core.serving.state(), owner, journal)
+        self.core.windows.members().replica_gaps(&self.core.serving.state(), owner, journal)
     }
 
     /// Reads one step of a replica for a node in `region`; `None` if it may not get the window yet.
@@ -34,7 +34,7 @@ impl Windows<'_> {
         let reading = self.handle.blocking("filling", move |core| {
             let journal = core.journals.find(query.journal)?;
             let page = with_sources(core, |sources| {
-                core.windows.backfill.read_replica(sources, journal, query, &region)
+                core.windows.members().read_replica(sources, journal, query, &region)
             });
             Ok(page?)
         });
@@ -51,7 +51,7 @@ impl Windows<'_> {
         page: ReplicaPage,
     ) -> Result<bool, RuntimeError> {
         let adding = self.handle.blocking("filling", move |core| {
-            Ok(core.windows.backfill.add_from_replica(&gap, page))
+            Ok(core.windows.members().add_from_replica(&gap, page))
         });
         adding.await
     }

@@ -75,7 +75,7 @@ pub(super) fn replace(
             return refuse(format!("an event can be corrected {CORRECTIONS_MAX} times"));
         }
     }
-    let corrected = core.windows.backfill.correct(flow.name(), first.at, || {
+    let corrected = core.windows.imports().correct(flow.name(), first.at, || {
         if equal.is_none() {
             let (outcome, label) = (row.outcome.or(earlier.outcome), row.label.or(earlier.label));
             append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;

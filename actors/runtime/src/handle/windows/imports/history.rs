@@ -197,7 +197,7 @@ impl Windows<'_> {
 
         let find = move |core: &RuntimeCore| {
             let inherited = core.journals.owned().split_off(1);
-            let expired_before = core.windows.backfill.expired_before(&flow, &inherited);
+            let expired_before = core.windows.imports().expired_before(&flow, &inherited);
             let expired_before_ms = expired_before.map(|time| time.0);
 
             Ok(KnownRows { expired_before_ms, passed: earlier::find_passed(core, &failed)? })

@@ -19,7 +19,7 @@ pub(super) fn store_all(
     let flow = &batch.import.flow;
 
     // A client that repeats a request may overtake its first one.
-    let mut turn = core.windows.backfill.import_turn.lock();
+    let mut turn = core.windows.imports().lock();
     let own_first_ms = turn.find(&core.recording.journal, flow)?;
     let others_first_ms = batch.elsewhere.known.iter().filter_map(|known| known.first_decision_ms);
     let live_since_ms = others_first_ms.chain(own_first_ms).min();
@@ -36,13 +36,13 @@ pub(super) fn store_all(
     let results = match oldest_event {
         None => store()?,
         Some(imported) => {
-            let stored = core.windows.backfill.correct(flow, imported, store)?;
+            let stored = core.windows.imports().correct(flow, imported, store)?;
             stored.ok_or(RuntimeError::Overloaded("the backfill of a new window"))??
         }
     };
 
     if let Some(oldest) = oldest_row {
-        core.windows.backfill.note_import(flow, oldest);
+        core.windows.imports().note_import(flow, oldest);
     }
     Ok(results)
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use verdict_disk::parse_json;
 use verdict_disk::state_files::WINDOWS_GAPS;
-use verdict_journal::{Journal, JournalError, JournalId, Place, content_hash};
+use verdict_journal::{Journal, JournalError, JournalId, Place as Offset, content_hash};
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 use verdict_windows::{COVERAGE_BYTES_MAX, RESTORED_ORIGINS};
@@ -31,7 +31,7 @@ struct FileV1 {
 }
 
 /// Everything that this node knows about its own parts of the windows.
-pub(super) struct Book {
+pub(super) struct Tracker {
     pub ledger: Ledger,
     pub progress: Progress,
     pub inheritances: BTreeMap<u64, Inheritance>,
@@ -52,18 +52,18 @@ pub(super) struct Book {
 pub(super) struct Unread<'a> {
     /// `None` for this node's own journal.
     pub pass: Option<&'a Pass>,
-    pub range: Range<Place>,
+    pub range: Range<Offset>,
 }
 
 impl Unread<'_> {
     /// Returns what the windows of one scan must have in common. An inherited journal may be growing.
-    pub fn key(&self) -> (Option<WindowId>, Place, Option<Place>) {
+    pub fn key(&self) -> (Option<WindowId>, Offset, Option<Offset>) {
         let end = self.pass.is_none().then_some(self.range.end);
         (self.pass.map(|pass| pass.cursor_id(0)), self.range.start, end)
     }
 }
 
-impl Book {
+impl Tracker {
     /// Deletes the ledger, so that every window is backfilled from the whole journal. Returns the values that
     /// do not depend on this node's counts.
     pub fn forget(journal: &Journal) -> Option<Inventory> {
@@ -116,7 +116,7 @@ impl Book {
             cursor.filled = cursor.filled.min(end);
         }
 
-        let mut book = Self {
+        let mut tracker = Self {
             ledger,
             progress,
             inheritances: inheritances.unwrap_or_default(),
@@ -128,14 +128,14 @@ impl Book {
             passes: Vec::new(),
         };
         if is_of_earlier_release {
-            migrations::add_inheritances(&mut book, inherited);
+            migrations::add_inheritances(&mut tracker, inherited);
         }
 
         // The checkpoint has a copy of what a lost ledger had.
-        if let Some(inventory) = inventory_of(journal, None).filter(|_| book.stored.is_none()) {
-            book.take_back(inventory);
+        if let Some(inventory) = inventory_of(journal, None).filter(|_| tracker.stored.is_none()) {
+            tracker.take_back(inventory);
         }
-        book
+        tracker
     }
 
     /// Takes the values of this node's own earlier inventory.
@@ -155,7 +155,7 @@ impl Book {
         let flows: BTreeSet<&String> =
             self.ledger.windows.values().filter_map(|entry| entry.flow.as_ref()).collect();
         let times =
-            flows.into_iter().filter_map(|flow| journal.dropped_after(flow, Place::default()));
+            flows.into_iter().filter_map(|flow| journal.dropped_after(flow, Offset::default()));
         times.map(|at| at.0).max()
     }
 
@@ -189,12 +189,12 @@ impl Book {
     }
 
     /// Records the flows that this node serves for the first time.
-    pub fn add_flows<'a>(&mut self, names: impl Iterator<Item = &'a String>, end: Place) {
+    pub fn add_flows<'a>(&mut self, names: impl Iterator<Item = &'a String>, end: Offset) {
         // The flows of the first state may have decided before the ledger began.
-        let place = if self.stored.is_some() { end } else { Place::default() };
+        let offset = if self.stored.is_some() { end } else { Offset::default() };
         for name in names {
             if self.ledger.flows.len() < FLOWS_MAX && !self.ledger.flows.contains_key(name) {
-                self.ledger.flows.insert(name.clone(), FlowStart { place, at_ms: clock::now().0 });
+                self.ledger.flows.insert(name.clone(), FlowStart { offset, at_ms: clock::now().0 });
                 self.ledger.first_events_ms.entry(name.clone()).or_insert(clock::now().0);
             }
         }
@@ -234,26 +234,26 @@ impl Book {
     }
 
     /// Records segments with lost records, and forgets those before the journal's `start`.
-    pub fn add_corrupted(&mut self, segments: &[Range<Place>], start: Place) {
+    pub fn add_corrupted(&mut self, segments: &[Range<Offset>], start: Offset) {
         let known = &mut self.ledger.corrupted;
         known.retain(|segment| segment.end > start && !segments.contains(segment));
         known.extend_from_slice(segments);
     }
 
     /// Stops the windows that a plan lacks.
-    pub fn stop_others(&mut self, plan: &Plan, end: Place) {
+    pub fn stop_others(&mut self, plan: &Plan, end: Offset) {
         self.ledger.stop_others(|id| plan.counters.contains_key(&id), end, clock::now().0);
         self.records.retain(|id, _| plan.counters.contains_key(id));
     }
 
     /// Starts the windows of a plan.
-    pub fn start(&mut self, plan: &Plan, end: Place) {
+    pub fn start(&mut self, plan: &Plan, end: Offset) {
         self.measures.clear();
         for (id, counter) in &plan.counters {
             let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
                 window_ms: counter.read.window_ms,
-                stopped: Some((Place::default(), flow.at_ms)),
+                stopped: Some((Offset::default(), flow.at_ms)),
                 ..Entry::default()
             });
             entry.flow = Some(counter.flow().to_owned());
@@ -277,7 +277,7 @@ impl Book {
     }
 
     /// Returns the first part of the journal that a window has not been backfilled from.
-    pub fn next_gap(&self, id: WindowId) -> Option<Range<Place>> {
+    pub fn next_gap(&self, id: WindowId) -> Option<Range<Offset>> {
         let filled = self.progress.get(&id).map(|cursor| cursor.filled);
         self.ledger.windows.get(&id)?.next_gap(filled.unwrap_or_default())
     }
@@ -412,15 +412,15 @@ fn hash_key(key: &[u8; 32]) -> u64 {
 /// Returns the time of a flow's newest decision or import; the present if the journal is unreadable.
 pub(super) fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
     let last_ms = |name: &str| {
-        let mut before = Place(u64::MAX);
+        let mut before = Offset(u64::MAX);
         loop {
             let Ok(page) = journal.decisions_before(name, before) else {
                 return Some(clock::now().0);
             };
             let page = page?;
-            if let Some((place, row)) = page.rows.first() {
-                let is_live = journal.is_imported(*place, row) == Ok(false);
-                return Some(if is_live { row.at_ms } else { journal.newest_time_at(*place).0 });
+            if let Some((offset, row)) = page.rows.first() {
+                let is_live = journal.is_imported(*offset, row) == Ok(false);
+                return Some(if is_live { row.at_ms } else { journal.newest_time_at(*offset).0 });
             }
             before = page.next;
         }
@@ -437,7 +437,7 @@ fn first_ledger(key: u64, plan: &Plan, ages: Option<&WindowAges>) -> Ledger {
         let ages = ages.filter(|_| can_rename);
         let entry = Entry {
             window_ms: counter.read.window_ms,
-            stopped: Some((Place::default(), 0)),
+            stopped: Some((Offset::default(), 0)),
             is_carried: true,
             renamed_since_ms: ages.and_then(|it| it.counted_since(&counter.reader, &counter.read)),
             ..Entry::default()
