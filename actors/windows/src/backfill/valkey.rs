@@ -13,7 +13,7 @@ use verdict_supervision::clock;
 use verdict_windows::Frozen;
 
 use super::coverage::partial_until_ms;
-use super::ledger::{Cursor, Entry, WindowId, date_loss};
+use super::ledger::{Cursor, Entry, Statement, WindowId, date_loss};
 use super::scan::{Job, Scan, Sources};
 use super::tracker::Tracker;
 use super::{Backfill, coverage, report};
@@ -264,7 +264,7 @@ impl Backfill {
                 entry
                     .statement
                     .iter_mut()
-                    .for_each(|it| *it = super::Statement { at_ms: now_ms, from_ms: now_ms });
+                    .for_each(|it| *it = Statement { at_ms: now_ms, from_ms: now_ms });
             }
         }
     }
