@@ -42,7 +42,7 @@ enum MarkStep {
 
 #[derive(Default)]
 pub(crate) struct FollowLosses {
-    /// The handovers that waited for no acceptance, at the last run.
+    /// The inheritances that waited for no acceptance, at the last run.
     waiting: Vec<OpenHandover>,
     /// The time since which every journal has an owner, with these members removed.
     owned_since: Option<Instant>,

@@ -1,7 +1,7 @@
-//! The handover of counts from a removed member, or from a backup, to their heir.
+//! The inheritance of counts from a removed member, or from a backup, to their heir.
 //!
 //! There is one way to recover. The heir adopts the old part's frozen buckets, drops the others, and
-//! counts the journals again. In a planned handover all buckets are frozen, so nothing is left to count.
+//! counts the journals again. In a planned inheritance all buckets are frozen, so nothing is left to count.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -45,7 +45,7 @@ impl Inventories {
     }
 }
 
-/// A removed member whose handover needs a step of this node, or of another one.
+/// A removed member whose inheritance needs a step of this node, or of another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenHandover {
     /// The member.

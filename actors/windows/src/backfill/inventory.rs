@@ -84,7 +84,7 @@ impl Share {
     }
 }
 
-/// The facts of a handover that decide what the heir has of each journal.
+/// The facts of an inheritance that decide what the heir has of each journal.
 pub(super) struct Handover<'a> {
     pub frozen: Frozen,
     /// Whether the heir has the last page of the part. Only that page has the inventory.

@@ -202,7 +202,7 @@ impl Entry {
     }
 }
 
-/// The handover of a removed member's counts to this node.
+/// The inheritance of a removed member's counts to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Adoption {
     pub frozen: Frozen,

@@ -92,7 +92,7 @@ pub(super) fn add_inheritances(tracker: &mut Tracker, inherited: &[Journal]) {
         let id = journal.id().0;
         let has_cursors = tracker.progress.contains_key(&Note::Keeps.id(id, 0));
         if !has_cursors && tracker.ledger.writers.values().any(|written| *written == id) {
-            // The handover of its writer has not begun.
+            // The inheritance of its writer has not begun.
             continue;
         }
 

@@ -21,7 +21,7 @@ pub enum Frozen {
     Nothing,
     /// Those that begin no later than this time, in milliseconds since the epoch.
     Until(i64),
-    /// All, as in a planned handover.
+    /// All, as in a planned inheritance.
     All,
 }
 

@@ -206,7 +206,7 @@ export interface components {
              */
             currency: string | null;
             /**
-             * @description Whether these amounts add different currencies. `impact` never does.
+             * @description Whether the money has several currencies and no reporting one. Only `impact` then has sums.
              * @default false
              */
             mixes_currencies: boolean;
@@ -1916,7 +1916,7 @@ export interface components {
             decisions: number;
             /** @description Those that would have had another outcome without it. */
             changed: number;
-            /** @description The sum of their amounts; `null` if the flow has no field for money. */
+            /** @description The sum in `money`; `null` if that has several currencies, or the flow has no field for money. */
             amount: number | null;
             /**
              * @description That money by currency, converted by the flow's rates. An unknown currency has the empty name.

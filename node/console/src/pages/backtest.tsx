@@ -73,9 +73,8 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
       <p>
         That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds
         {report.mixes_currencies ? "" : ` with ${money(point.amount_caught, currencyOf(report))}`}, and misses{" "}
-        {count(point.missed)}. False alarms:{" "}
-        {falseAlarms(point.false_alarms, point.unlabelled)}. Outcomes that rules set by themselves are not in this
-        curve.
+        {count(point.missed)}. False alarms: {falseAlarms(point.false_alarms, point.unlabelled)}. Outcomes that rules
+        set by themselves are not in this curve.
         {report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}
       </p>
       <Lines
