@@ -13,6 +13,7 @@ from .restores import accept_losses, command, list_open_losses
 # More than a key can recognise.
 LOST_COUNT = 60
 LOST_PAYMENTS = [{"request_id": f"pay-{number}", "input": {"card": "card"}} for number in range(LOST_COUNT)]
+LISTINGS = 'verdict_duty_runs_total{duty="records"'
 
 
 def start_without_replica(stack: ExitStack, program: Path, server: Server) -> tuple[Node, Node]:
@@ -24,6 +25,10 @@ def start_without_replica(stack: ExitStack, program: Path, server: Server) -> tu
 
 def lose_member(survivor: Node, lost: Node) -> None:
     """The restart keeps the survivor from taking its last batch for the member's last one."""
+    # The leader can name the loss of a journal only after it has listed that journal.
+    listed = survivor.metric(LISTINGS)
+    wait("the leader lists the journals", lambda: survivor.metric(LISTINGS) >= listed + 2)
+
     lost.kill()
     survivor.start()
     command(survivor, "admin", "members", "remove", "2")
