@@ -126,8 +126,9 @@ fn the_loop_learns_an_attack_without_the_future_and_without_labels_of_declines()
 
 /// Gives the payments two currencies, and the flow no rates.
 fn assert_no_report_adds_currencies(root: &Path) {
-    let flow = FLOW.replace("fields:\n", "fields:\n  currency: { type: symbol }\n");
-    fs::write(root.join("shop/flows/pay.yaml"), flow).unwrap();
+    let path = root.join("shop/flows/pay.yaml");
+    let flow = fs::read_to_string(&path).unwrap();
+    fs::write(path, flow.replace("fields:\n", "fields:\n  currency: { type: symbol }\n")).unwrap();
     write_history(root, 12);
     let payments = fs::read_to_string(root.join("pay.csv")).unwrap();
     let cells = std::iter::once("currency").chain(["EUR", "JPY"].into_iter().cycle());

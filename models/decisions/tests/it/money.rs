@@ -157,7 +157,7 @@ fn a_stored_model_keeps_the_windows_that_it_learnt_from() {
     let counts =
         |amount| decided.window_events.iter().any(|event| event.value == Some(decimal(amount)));
     assert!(counts("3000") && counts("18.3"));
-    world.assert_replays(&decided.record);
+    world.assert_replays(&decided.seal(38, false).unwrap().record);
 }
 
 #[test]

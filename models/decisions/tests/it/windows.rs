@@ -93,7 +93,7 @@ fn a_blank_key_is_absent() {
             let decided = world.decide(json!({"card": card}));
             assert_eq!((decided.window_events.len(), &decided.record.open.unit), (0, &None));
             assert_eq!(world.compile().window_events(&decided.record), []);
-            world.assert_replays(&decided.record);
+            world.assert_replays(&decided.seal(38, false).unwrap().record);
         }
 
         world.evaluation = EvaluationVersion::V5;

@@ -125,7 +125,8 @@ fn the_keys_of_an_export_stay_as_the_node_has_recorded_them() {
     fs::write(folder.join("e.jsonl"), lines).unwrap();
 
     let line = FEATURES.replace("p.csv", "e.jsonl");
-    assert_eq!(read(folder, &line, "tries").0, "0,0,0,0,0,0,0,0,0,1,1,1,1,1,1,1,1,1");
+    // The two blank keys are absent, as on a node.
+    assert_eq!(read(folder, &line, "tries").0, "0,0,,,0,0,0,0,0,1,1,,,1,1,1,1,1");
 
     let report = succeed(folder, "backtest --catalogue c --flow pay --data e.jsonl");
     assert_eq!(report["problems"], json!({}));

@@ -21,7 +21,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("html", ""),
     ("kernels", ""),
     ("labels", "config stats"),
-    ("learning", "config drift engines labels stats suites training"),
+    ("learning", "config drift engines labels rules stats suites training"),
     ("monitoring", "config drift html labels stats"),
     ("rollouts", "config stats labels"),
     ("rules", "config"),
