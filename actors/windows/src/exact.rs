@@ -57,8 +57,6 @@ struct ReservedEvent {
 struct HomeState {
     claims: Claims,
     events: ProvisionalEvents<ReservedEvent>,
-    /// The newest time of a reservation for the present.
-    newest: TimestampMs,
 }
 
 /// This node's part in the exact windows of its region.
@@ -102,7 +100,6 @@ impl ExactWindows {
         let home = HomeState {
             claims: Claims::new(node, run, lease_ms),
             events: ProvisionalEvents::new(PROVISIONAL_EVENTS_MAX),
-            newest: TimestampMs(0),
         };
         let mut router = Router::new(node, run, lease_ms);
         router.set_presence(Presence::Stopped);

@@ -9,10 +9,11 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
-use verdict_decisions::{Counting, ReservedEvents, Session, WindowEvent};
+use verdict_decisions::{Counting, ReservedEvents, Session, WindowEvent, WindowQuery};
 use verdict_journal::{DecisionId, EventReservation, Journal};
 use verdict_rules::WindowRead;
-use verdict_rules::window::{WindowReading, WindowSpan};
+use verdict_rules::window::WindowReading;
+use verdict_supervision::clock;
 use verdict_windows::Query;
 
 /// The number of lists in the table: one for each value of a byte.
@@ -53,8 +54,6 @@ impl Entry {
 struct Table {
     /// The entries by [`list_of`] their series. Admission bounds their number.
     lists: Vec<Vec<Entry>>,
-    /// The newest time of a decision for the present.
-    newest: TimestampMs,
 }
 
 impl Table {
@@ -70,10 +69,10 @@ const fn list_of(series: u128) -> u8 {
     series as u8
 }
 
-/// Returns the time at which a window ends. Requests overtake each other, and a window that ended at
-/// the request's own time would miss the events that the next bucket already has.
-pub(crate) fn window_end(span: WindowSpan, as_of: TimestampMs, newest: TimestampMs) -> TimestampMs {
-    if newest > as_of && span.bucket_of(newest) > span.bucket_of(as_of) { newest } else { as_of }
+/// Returns whether later buckets of a window show that a request is out of order. Labels and other
+/// flows have their own order, and a delayed window leaves out young events on purpose.
+pub(crate) fn follows_requests(read: &WindowRead, flow: &str) -> bool {
+    !read.counts_labels() && read.delay_ms() == 0 && read.counted_flow(flow) == flow
 }
 
 /// The running decisions of this node. Clones share them.
@@ -83,25 +82,15 @@ pub(crate) struct RunningDecisions(Arc<Mutex<Table>>);
 impl Default for RunningDecisions {
     fn default() -> Self {
         let lists = (0..LISTS).map(|_| Vec::new()).collect();
-        Self(Arc::new(Mutex::new(Table { lists, newest: TimestampMs(0) })))
+        Self(Arc::new(Mutex::new(Table { lists })))
     }
 }
 
 impl RunningDecisions {
     /// Begins the step in which a decision reads and reserves. No other decision does either, or
-    /// counts its events, until the step ends. `present` is its time, unless the client chose one.
-    pub fn begin_step(&self, id: DecisionId, present: Option<TimestampMs>) -> ReadStep<'_> {
-        let mut table = self.0.lock();
-        if let Some(present) = present {
-            if table.newest > present {
-                // The clock may have been set back.
-                table.newest = table.newest.min(verdict_supervision::clock::now());
-            }
-            table.newest = table.newest.max(present);
-        }
-
-        let newest = present.map(|_| table.newest);
-        ReadStep { running: self, table, id, newest }
+    /// counts its events, until the step ends.
+    pub fn begin_step(&self, id: DecisionId) -> ReadStep<'_> {
+        ReadStep { running: self, table: self.0.lock(), id }
     }
 }
 
@@ -110,17 +99,23 @@ pub(crate) struct ReadStep<'a> {
     running: &'a RunningDecisions,
     table: MutexGuard<'a, Table>,
     id: DecisionId,
-    newest: Option<TimestampMs>,
 }
 
 impl ReadStep<'_> {
     /// Reads a window with the events of the other running decisions.
-    pub fn read(&self, journal: &Journal, mut query: Query, counting: Counting) -> WindowReading {
-        if counting == Counting::AfterRecord {
-            return journal.windows().read(query);
-        }
-        if let Some(newest) = self.newest {
-            query.as_of = window_end(query.span, query.as_of, newest);
+    pub fn read(
+        &self,
+        journal: &Journal,
+        session: &Session,
+        window: &WindowQuery,
+        query: Query,
+    ) -> WindowReading {
+        let store = journal.windows();
+        if session.counting(window) == Counting::AfterRecord {
+            if follows_requests(&window.read, session.flow().name()) {
+                return store.read_live(query, clock::now);
+            }
+            return store.read(query);
         }
 
         let events: Vec<_> = self.table.lists[usize::from(list_of(query.series))]
@@ -129,9 +124,9 @@ impl ReadStep<'_> {
             .filter_map(|entry| entry.event(journal))
             .collect();
         if events.is_empty() {
-            return journal.windows().read(query);
+            return store.read_live(query, clock::now);
         }
-        journal.windows().read_with(query, |_| events)
+        store.read_with(query, clock::now, |_| events)
     }
 
     /// Reserves a session's events in its series, which are in the order of its queries. A second
@@ -200,21 +195,5 @@ impl Drop for NodeReservation {
         if !self.lists.is_empty() {
             self.running.0.lock().remove(self.id, &self.lists);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_window_ends_later_only_if_a_newer_request_is_in_another_bucket() {
-        let span = WindowSpan::new(3_600_000).unwrap();
-        let next_bucket = TimestampMs(span.bucket_ms());
-        let as_of = TimestampMs(next_bucket.0 - 2);
-
-        assert_eq!(window_end(span, as_of, TimestampMs(as_of.0 + 1)), as_of);
-        assert_eq!(window_end(span, as_of, next_bucket), next_bucket);
-        assert_eq!(window_end(span, next_bucket, as_of), next_bucket);
     }
 }

@@ -34,6 +34,7 @@ mod event;
 mod evicted;
 pub mod exact;
 pub mod lag;
+mod late;
 pub mod link;
 mod marks;
 mod recent;

@@ -316,9 +316,13 @@ impl View<'_> {
             preload(buckets.clone());
             read_buckets(buckets.chain(more), self.measure, function, result, as_of)
         };
-        reading.complete = self.missing_until_ms == NEVER
-            || span.bucket_of(TimestampMs(self.missing_until_ms)) < first;
+        reading.complete = self.is_complete_from(span, first);
         reading
+    }
+
+    /// Returns whether no event is missing from the place `first` on.
+    pub fn is_complete_from(&self, span: WindowSpan, first: i64) -> bool {
+        self.missing_until_ms == NEVER || span.bucket_of(TimestampMs(self.missing_until_ms)) < first
     }
 
     /// Returns the places that a function needs. The newest event is in the newest place with events.

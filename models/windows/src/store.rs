@@ -24,7 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
-use verdict_rules::window::{Bucket, WindowReading, WindowSeries};
+use verdict_rules::window::{WindowReading, WindowSeries};
 
 pub use adoption::Frozen;
 pub use erasure::UnitTag;
@@ -165,6 +165,21 @@ impl WindowStore {
         shard.view(query, shard.get(query.series).as_deref()).read(query, &[])
     }
 
+    /// Returns the same for a decision, which may arrive after later ones of its key. The window of
+    /// a live request then ends with the newest bucket, and that of an old request is incomplete.
+    #[must_use]
+    pub fn read_live(&self, query: Query, now: impl FnOnce() -> TimestampMs) -> WindowReading {
+        let shard = self.shard(query.series);
+        let series = shard.get(query.series);
+        let series = series.as_deref();
+        let view = shard.view(query, series);
+
+        if series.is_some_and(|series| series.last_ms > query.as_of.0) {
+            return view.read_live(query, &[], now);
+        }
+        view.read(query, &[])
+    }
+
     /// Returns the buckets of a series over all origins.
     #[must_use]
     pub fn merged(&self, name: u128) -> Option<WindowSeries> {
@@ -195,11 +210,12 @@ impl WindowStore {
         std::hint::black_box(sum);
     }
 
-    /// Reads a window with further events, which the store does not keep. `more` chooses them by the
-    /// settled tickets, and no change happens in between. It must not call the store.
+    /// Reads like [`Self::read_live`] with further events, which the store does not keep. `more` chooses
+    /// them by the settled tickets, and no change happens in between. It must not call the store.
     pub fn read_with(
         &self,
         query: Query,
+        now: impl FnOnce() -> TimestampMs,
         more: impl FnOnce(SettledOf<'_>) -> Vec<(TimestampMs, Option<Value>)>,
     ) -> WindowReading {
         let state = self.state.lock();
@@ -210,13 +226,7 @@ impl WindowStore {
             Origin::Own => series?.settled(OWN),
             Origin::Member(node) => series?.settled(state.progress.peers.get(&node)?.part),
         };
-        let view = shard.view(query, series);
-        let bucket_of = |(at, value): (TimestampMs, Option<Value>)| {
-            let mut bucket = Bucket::empty(view.measure);
-            (query.span.holds(query.as_of, at) && bucket.add(at, value.as_ref())).then_some(bucket)
-        };
-        let buckets: Vec<Bucket> = more(&settled).into_iter().filter_map(bucket_of).collect();
-        view.read(query, &buckets)
+        shard.view(query, series).read_live(query, &more(&settled), now)
     }
 
     /// Returns the value of a window for each origin that has a part, the own one first.

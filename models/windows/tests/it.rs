@@ -14,6 +14,8 @@ mod doubles;
 mod ending;
 #[path = "it/journals.rs"]
 mod journals;
+#[path = "it/late.rs"]
+mod late;
 #[path = "it/outage.rs"]
 mod outage;
 #[path = "it/room.rs"]

@@ -374,7 +374,7 @@ fn an_erasure_in_valkey_covers_later_labels_and_backfills_of_its_records() {
         let kept = Entry::decode_all(&tail).unwrap();
         let query = Query::of(series(card).name(), &read, bench.at()).unwrap();
         let content = Content::new(Arc::default(), kept, &Source::default());
-        content.read(query, None, false).value.unwrap()
+        content.read(query, None, None).value.unwrap()
     };
     assert_eq!([sum("erased"), sum("other")], [Value::Int(1_100), Value::Int(111)]);
 

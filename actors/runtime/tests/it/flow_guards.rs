@@ -261,6 +261,29 @@ async fn a_past_window_is_partial_after_newer_requests_replaced_its_events() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_out_of_order_counts_the_later_ones_or_is_partial() {
+    let node = node(None, velocity(&[COUNT])).await;
+    let now = verdict_supervision::clock::now();
+    let counted = async |card: &str, minutes_ago: i64| {
+        let mut request = request(json!({"card": card}));
+        request.as_of = Some(verdict_config::TimestampMs(now.0 - minutes_ago * 60_000));
+        let response = decide(&node.handle, "cards", request).await.unwrap();
+
+        let records = node.handle.records();
+        let explained = records.explain(&response.decision_id, ExplainOptions::default()).await;
+        let value = serde_json::to_value(&explained.unwrap().explanation.windows[0].value).unwrap();
+        (value, json_of(&response)["degraded"].clone())
+    };
+
+    for minutes_ago in 0..6 {
+        assert_eq!(counted("live", minutes_ago).await, (json!(minutes_ago), json!([])));
+    }
+    assert_eq!(counted("old", 30).await, (json!(0), json!([])));
+    assert_eq!(counted("old", 35).await, (json!(0), json!(["windows_partial"])));
+    assert_eq!(counted("old", 25).await, (json!(2), json!([])), "it is in order again");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_window_is_partial_after_the_type_of_its_key_changes() {
     let with_card = |card_type: &str| {
         let mut changes = velocity(&[COUNT]);

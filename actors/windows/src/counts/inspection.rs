@@ -68,7 +68,6 @@ impl WindowCounts {
             flow: &served.flow,
             windows: vec![(read, key, query.series)],
             as_of,
-            is_present: true,
             lacks_past,
             reader: Source::new(0, None, as_of.0),
             horizon,

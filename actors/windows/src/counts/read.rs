@@ -75,7 +75,7 @@ fn read_values(
     let (mut complete, mut may_be_evicted) = (true, false);
     let read = |(window, (read, series)): (&WindowQuery, &(Arc<WindowRead>, SeriesId))| {
         let query = Query::of(series.name(), read, session.as_of())?;
-        let reading = step.read(journal, query, session.counting(window));
+        let reading = step.read(journal, session, window, query);
         complete &= reading.complete;
         may_be_evicted |= !reading.complete && journal.windows().may_be_evicted(query);
         reading.value.ok()
@@ -194,9 +194,8 @@ impl Reader<'_> {
     ) -> ReadSeries {
         let counts = self.counts;
         let series = series_of_session(&counts.journal, session);
-        let present = Some(session.as_of()).filter(|as_of| *as_of == self.request.received_at);
 
-        let step = counts.running.begin_step(self.request.id, present);
+        let step = counts.running.begin_step(self.request.id);
         let mut found = read_values(&counts.journal, session, series, &step);
         match reservations.filter(|reservations| !reservations.is_repeat()) {
             Some(reservations) => {

@@ -41,7 +41,6 @@ impl Reader<'_> {
     ) {
         let (counts, flow, as_of) = (self.counts, &self.request.served.flow, session.as_of());
         let in_valkey = flow.definition().uses_valkey();
-        let is_present = as_of == self.request.received_at;
         let request = self.valkey_request(reservations.as_deref());
 
         let series = series_of_session(&counts.journal, session);
@@ -60,7 +59,6 @@ impl Reader<'_> {
             reader,
             horizon: read.horizon.filter(|_| !is_retry),
             windows: queries.map(|(it, (_, series))| (&*it.read, &it.key, series.name())).collect(),
-            is_present,
             reserved: reserved.unwrap_or_default(),
             // Rules and journal keep half of the time that is left.
             deadline: Some(now + self.request.deadline.saturating_duration_since(now) / 2),

@@ -2,19 +2,15 @@
 
 use std::time::Instant;
 
-use verdict_config::TimestampMs;
 use verdict_decisions::record::StoredValue;
 use verdict_rules::window::WindowReading;
+use verdict_supervision::clock;
 use verdict_windows::exact::{Claim, ClaimResponse, Provisional};
 use verdict_windows::{EventValue, Origin, Query, Ticket, WindowStore};
 
 use super::{
     ExactRead, ExactValue, ExactValues, ExactWindows, HomeState, Reservation, ReservedEvent,
 };
-use crate::running::window_end;
-
-/// The most by which a home moves the end of a window past the origin's clock, in milliseconds.
-const CLOCK_SKEW_MS_MAX: i64 = 1_000;
 
 impl ExactWindows {
     /// Reads the windows of a reservation and adds its events, in one step. The result has the lag 0
@@ -26,7 +22,6 @@ impl ExactWindows {
         reservation: &Reservation,
     ) -> ExactValues {
         let home = &mut *self.home.lock();
-        let newest = home.advance_time(reservation);
         let exact = home.claims.exact_slots(self.now_ms());
         let mut found = ExactValues {
             values: Vec::with_capacity(reservation.reads.len()),
@@ -34,8 +29,7 @@ impl ExactWindows {
             lag_ms: 0,
         };
         for read in &reservation.reads {
-            let end = window_end(read.span, reservation.as_of, newest);
-            let reading = self.read(home, store, (from, reservation.request), read, end);
+            let reading = self.read(home, store, from, reservation, read);
             found.is_partial |= !reading.complete;
             found.values.push(ExactValue {
                 value: reading.value.ok().as_ref().map(StoredValue::from),
@@ -65,20 +59,23 @@ impl ExactWindows {
         &self,
         home: &mut HomeState,
         store: &WindowStore,
-        (from, request): (u64, Option<u128>),
+        from: u64,
+        reservation: &Reservation,
         read: &ExactRead,
-        as_of: TimestampMs,
     ) -> WindowReading {
+        let Reservation { as_of, sent_at, request, .. } = *reservation;
         let ExactRead { series, span, function, result, .. } = *read;
         let own = read.addition.as_ref().map(|addition| (from, addition.ticket));
-        store.read_with(Query { series, span, function, result, as_of }, |settled| {
+        let now = || sent_at.unwrap_or_else(clock::now);
+
+        store.read_with(Query { series, span, function, result, as_of }, now, |settled| {
             home.events.remove(series, |origin, ticket| {
                 let origin = if origin == self.node { Origin::Own } else { Origin::Member(origin) };
                 settled(origin).is_some_and(|settled| settled.includes(ticket))
             });
             let events = home.events.of_series(series).iter();
             events
-                .filter(|it| Some((it.origin, it.ticket)) != own && span.holds(as_of, it.event.at))
+                .filter(|it| Some((it.origin, it.ticket)) != own)
                 .filter(|it| request.is_none() || it.event.request != request)
                 .map(|it| (it.event.at, it.event.value.as_ref().and_then(EventValue::value)))
                 .collect()
@@ -120,16 +117,5 @@ impl ExactWindows {
         for (series, released) in tickets {
             home.events.remove(*series, |origin, ticket| origin == from && ticket == *released);
         }
-    }
-}
-
-impl HomeState {
-    /// Returns the newest time of a decision for the present, as far as this reservation must see it.
-    /// The home's own clock has no part in this, because it may be wrong.
-    fn advance_time(&mut self, reservation: &Reservation) -> TimestampMs {
-        let Some(sent_at) = reservation.sent_at else { return reservation.as_of };
-        let latest = TimestampMs(sent_at.0.saturating_add(CLOCK_SKEW_MS_MAX));
-        self.newest = self.newest.clamp(sent_at, latest);
-        self.newest
     }
 }

@@ -22,6 +22,7 @@ use super::feed::next_offset;
 use super::key_read::KeyRequest;
 use super::view::View;
 use crate::peers::{Horizon, WindowPeer};
+use crate::running::follows_requests;
 
 const CANCELLED_MAX: usize = 1_024;
 
@@ -32,8 +33,6 @@ pub(crate) struct Lookup<'a> {
     /// Each with its key, and its series in the flow's store.
     pub windows: Vec<(&'a WindowRead, &'a Value, u128)>,
     pub as_of: TimestampMs,
-    /// Whether the node chose that time.
-    pub is_present: bool,
     /// Whether the flow's store lacks events of the past, which the other store may have.
     pub lacks_past: bool,
     pub reader: Source,
@@ -41,6 +40,13 @@ pub(crate) struct Lookup<'a> {
     pub horizon: Option<Horizon>,
     pub reserved: Vec<(Key, Entry)>,
     pub deadline: Option<Instant>,
+}
+
+impl Lookup<'_> {
+    /// Returns the node's time, if later buckets of a window show that the request is out of order.
+    fn now_for(&self, read: &WindowRead) -> Option<TimestampMs> {
+        follows_requests(read, self.flow.name()).then_some(TimestampMs(self.reader.received_ms))
+    }
 }
 
 /// The result of a lookup.
@@ -143,7 +149,7 @@ impl Valkey {
                 || parts.iter().any(|part| part.buckets().len() > 0)
                 || of_key.content.exceeds(query, embedded.as_ref());
             let reading = counts.then(|| {
-                of_key.content.read_with(query, &parts, embedded.as_ref(), lookup.is_present)
+                of_key.content.read_with(query, &parts, embedded.as_ref(), lookup.now_for(read))
             });
             found.is_partial |= reading.as_ref().is_some_and(|it| !it.complete);
             found.is_partial |= counts && read_of(Key::of(name).unit())?.content.marks(query);
@@ -193,7 +199,7 @@ impl Valkey {
                     if Key::of(*series) == key
                         && let Some(query) = Query::of(*series, read, lookup.as_of)
                     {
-                        *value = content.read(query, None, lookup.is_present).value.ok();
+                        *value = content.read(query, None, lookup.now_for(read)).value.ok();
                     }
                 }
             });

@@ -289,25 +289,25 @@ impl Content {
     /// Returns the value of a window.
     ///
     /// After a switch, both stores have a part of the same events, so the fuller of two buckets counts.
-    /// A request of the present also counts those that arrived after it and overtook it.
+    /// With `now`, it treats later buckets as [`crate::WindowStore::read_live`] does.
     #[must_use]
     pub fn read(
         &self,
         query: Query,
         embedded: Option<&WindowSeries>,
-        is_present: bool,
+        now: Option<TimestampMs>,
     ) -> WindowReading {
-        self.read_with(query, &[], embedded, is_present)
+        self.read_with(query, &[], embedded, now)
     }
 
     /// Returns the same with further `parts`, whose events the key must not have.
     #[must_use]
     pub fn read_with(
         &self,
-        mut query: Query,
+        query: Query,
         parts: &[WindowSeries],
         embedded: Option<&WindowSeries>,
-        is_present: bool,
+        now: Option<TimestampMs>,
     ) -> WindowReading {
         let mut series = self.series(query);
         for (place, bucket) in parts.iter().flat_map(WindowSeries::buckets) {
@@ -323,12 +323,12 @@ impl Content {
                 });
             }
         }
-        let newest = TimestampMs(series.last_ms);
-        let is_overtaken = query.span.bucket_of(newest) > query.span.bucket_of(query.as_of);
-        if is_present && is_overtaken && newest.0 <= query.as_of.0.saturating_add(YOUNG_MS) {
-            query.as_of = newest;
-        }
+
         let Series { measure, missing_until_ms, .. } = series;
-        View { measure, slots: series.slots(), missing_until_ms }.read(query, &[])
+        let view = View { measure, slots: series.slots(), missing_until_ms };
+        match now {
+            Some(now) => view.read_live(query, &[], || now),
+            None => view.read(query, &[]),
+        }
     }
 }

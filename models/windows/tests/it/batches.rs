@@ -107,10 +107,15 @@ fn a_ticket_is_settled_together_with_its_event() {
     let (one, home) = (store(1), store(2));
     let ticket = Ticket { run: 9, number: 1 };
     let read_with_ticket = || {
-        let reading = home.read_with(query(0, WindowFunction::Count, NOW), |settled| {
-            let is_settled = settled(Origin::Member(1)).is_some_and(|mark| mark.includes(ticket));
-            if is_settled { Vec::new() } else { vec![(NOW, None), (after(-60_000), None)] }
-        });
+        let reading = home.read_with(
+            query(0, WindowFunction::Count, NOW),
+            || NOW,
+            |settled| {
+                let is_settled =
+                    settled(Origin::Member(1)).is_some_and(|mark| mark.includes(ticket));
+                if is_settled { Vec::new() } else { vec![(NOW, None), (after(-60_000), None)] }
+            },
+        );
         reading.value
     };
     count_one(&home, 0, NOW);

@@ -25,7 +25,7 @@ fn read(outbox: &Outbox, card: u64, id: u64, pays: bool) -> Option<Value> {
 
     let mut count = None;
     outbox.read_local(key, &entry.source, pays.then_some(&entry), |content| {
-        count = content.read(query, None, true).value.ok();
+        count = content.read(query, None, Some(NOW)).value.ok();
     });
     count
 }

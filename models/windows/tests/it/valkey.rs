@@ -72,7 +72,7 @@ proptest! {
                 bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
             }
             for query in [Count, Sum, Max, Distinct, Last].map(|it| query(1, it, after(ms))) {
-                let read = content(&bytes, None).unwrap().read(query, None, false);
+                let read = content(&bytes, None).unwrap().read(query, None, None);
                 prop_assert_eq!(read, store.read(query));
             }
         }
@@ -102,7 +102,7 @@ proptest! {
         for ms in [999, 1_999, 2_999] {
             let last = query(1, Last, after(ms));
             for query in [last, Query { function: Count, ..last }] {
-                let read = content(&bytes, None).unwrap().read(query, None, false);
+                let read = content(&bytes, None).unwrap().read(query, None, None);
                 prop_assert_eq!(read, store.read(query));
             }
         }
@@ -131,7 +131,7 @@ proptest! {
         for function in [Sum, Max, Stddev] {
             let result = if function == Stddev { FieldType::Float } else { FieldType::Decimal };
             let query = Query { result, ..query(1, function, NOW) };
-            let read = |bytes: &[u8]| content(bytes, None).unwrap().read(query, None, false);
+            let read = |bytes: &[u8]| content(bytes, None).unwrap().read(query, None, None);
             prop_assert_eq!(read(&folded), read(&loose));
         }
 
@@ -157,7 +157,7 @@ fn a_refill_restores_the_oldest_events_and_removals_of_ever() {
         append_all(&mut bytes, source, &ever);
         bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
         let query = Query { span, ..query(1, Count, NOW) };
-        content(&bytes, None).unwrap().read(query, None, false).value
+        content(&bytes, None).unwrap().read(query, None, None).value
     };
 
     // The series has ended after the first of these, and only a later event continues the others.
@@ -180,7 +180,7 @@ fn a_sketch_keeps_its_estimate_through_folds() {
     let query = query(1, Distinct, NOW);
     for _ in 0..2 {
         bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
-        assert_eq!(content(&bytes, None).unwrap().read(query, None, false), store.read(query));
+        assert_eq!(content(&bytes, None).unwrap().read(query, None, None), store.read(query));
     }
 }
 
@@ -192,8 +192,22 @@ fn an_entry_that_arrives_during_a_fold_keeps_its_table() {
 
     let late = entries(Source::new(2, None, NOW.0), &events(1, NOW, 7));
     bytes.extend(late[0].encode().entry);
-    let sum = content(&bytes, None).unwrap().read(query(1, Sum, NOW), None, true);
+    let sum = content(&bytes, None).unwrap().read(query(1, Sum, NOW), None, Some(NOW));
     assert_eq!(sum.value, Ok(Value::Int(12)));
+}
+
+#[test]
+fn a_late_request_counts_a_later_bucket_or_is_incomplete() {
+    let mut bytes = vec![0; 10];
+    append(&mut bytes, Source::new(1, None, NOW.0), events(1, NOW, 5));
+    let read = |now| {
+        let reading = content(&bytes, None).unwrap().read(query(1, Sum, after(-3_000)), None, now);
+        (reading.value, reading.complete)
+    };
+
+    assert_eq!(read(Some(NOW)), (Ok(Value::Int(5)), true));
+    assert_eq!(read(Some(after(DAY_MS))), (Ok(Value::Int(0)), false));
+    assert_eq!(read(None), (Ok(Value::Int(0)), true));
 }
 
 #[test]
@@ -202,8 +216,9 @@ fn two_attempts_count_once_before_and_after_the_double_is_taken_out() {
     let [first, double] = [1, 2].map(|id| Source::new(id, Some(7), NOW.0));
     for source in [first, double, Source { takes_out: true, request: None, ..double }] {
         append(&mut bytes, source, events(1, NOW, 5));
-        let sum =
-            |request| content(&bytes, request).unwrap().read(query(1, Sum, NOW), None, true).value;
+        let sum = |request| {
+            content(&bytes, request).unwrap().read(query(1, Sum, NOW), None, Some(NOW)).value
+        };
         assert_eq!([sum(None), sum(Some(7))], [Ok(Value::Int(5)), Ok(Value::Int(0))]);
     }
 }
@@ -220,7 +235,8 @@ fn fold_requests(bytes: &mut Vec<u8>, requests: std::ops::Range<u128>, ms: i64) 
 fn a_double_counts_once_after_its_first_attempt_is_folded() {
     for loser in [1, 99] {
         let mut bytes = vec![0; 10];
-        let count = |it: &[u8]| content(it, None).unwrap().read(query(1, Count, NOW), None, true);
+        let count =
+            |it: &[u8]| content(it, None).unwrap().read(query(1, Count, NOW), None, Some(NOW));
         fold_requests(&mut bytes, 1..21, 0);
         append(&mut bytes, Source::new(99, Some(1), NOW.0), events(1, NOW, 1));
         assert_eq!(count(&bytes).value, Ok(Value::Int(20)));
@@ -288,7 +304,7 @@ fn the_events_of_a_replica_add_to_those_in_valkey() {
         assert_eq!(members, [3]);
 
         let content = content(&bytes, None).unwrap();
-        assert_eq!(content.read_with(query, &parts, None, false), whole.read(query));
+        assert_eq!(content.read_with(query, &parts, None, None), whole.read(query));
     }
 }
 
@@ -314,7 +330,7 @@ fn a_repeated_label_counts_once_and_a_backfill_counts_each_record() {
             bytes = Parts::split(&bytes).unwrap().fold([1; 6], NOW).unwrap();
         }
 
-        let read = content(&bytes, None).unwrap().read(query(1, Count, NOW), None, false);
+        let read = content(&bytes, None).unwrap().read(query(1, Count, NOW), None, None);
         assert_eq!(read.value, Ok(Value::Int(1 + round)));
     }
 }
@@ -345,7 +361,7 @@ fn a_new_generation_adds_the_frozen_buckets_of_the_old_one_to_its_refill() {
     for function in [Count, Sum, Max, Distinct, Last] {
         let query = query(1, function, NOW);
         let carried = content(&old, None).unwrap().frozen_buckets(query, frozen);
-        let reading = content(&new, None).unwrap().read_with(query, &[carried], None, false);
+        let reading = content(&new, None).unwrap().read_with(query, &[carried], None, None);
         assert_eq!(reading, whole.read(query));
     }
 }
