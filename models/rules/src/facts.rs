@@ -1,9 +1,12 @@
 //! Facts by slot: the input fields of a flow, then the facts that its stages derive, then the
 //! windows that a rule set reads. Rules refer to facts by slot only.
 
+use std::sync::Arc;
+
 use verdict_config::{Facts, FieldType, Schema, Value};
 
 use crate::bounds::{Bound, Bounds};
+use crate::{FEATURE_PREFIX, FeatureSet, FlowMoney};
 
 /// Position of a fact: fields of the schema first, then derived facts, then the set's windows.
 pub type Slot = u32;
@@ -15,13 +18,15 @@ pub type Slot = u32;
 pub struct DerivedFacts {
     facts: Vec<(String, FieldType)>,
     features: usize,
+    /// The features that compute with a window over money, by their name in rules.
+    money: Vec<(String, Arc<FlowMoney>)>,
 }
 
 impl DerivedFacts {
     /// Creates the facts from names and types in slot order.
     #[must_use]
     pub fn new(facts: Vec<(String, FieldType)>) -> Self {
-        Self { facts, features: 0 }
+        Self { facts, features: 0, money: Vec::new() }
     }
 
     /// Creates the facts of a flow: a float `scores.KEY` for each key, and for a classification
@@ -44,6 +49,21 @@ impl DerivedFacts {
         self.facts.splice(..0, features);
         self.features += self.facts.len() - others;
         self
+    }
+
+    /// Notes which features are in the currency of a window over money.
+    #[must_use]
+    pub fn with_money_of(mut self, set: &FeatureSet) -> Self {
+        for feature in &set.features {
+            let Some(money) = &feature.money else { continue };
+            self.money.push((format!("{FEATURE_PREFIX}{}", feature.name), Arc::clone(money)));
+        }
+        self
+    }
+
+    /// Returns the money of the window with which a feature computes.
+    pub(crate) fn money_of(&self, name: &str) -> Option<&Arc<FlowMoney>> {
+        self.money.iter().find(|(known, _)| known == name).map(|(_, money)| money)
     }
 
     /// Returns the number of features, which are the first facts.

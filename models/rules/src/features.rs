@@ -16,7 +16,7 @@ use crate::evaluator::{Evaluator, Operand};
 use crate::expression::{Arithmetic, Term, Type};
 use crate::resources::{Resources, ResourcesBuilder};
 use crate::syntax::{describe_place, parse_expression_within};
-use crate::{DerivedFacts, Environment, FactValues, Scratch, WindowRead, cost};
+use crate::{DerivedFacts, Environment, FactValues, FlowMoney, Scratch, WindowRead, cost};
 
 /// The beginning of the name by which rules and features read a feature.
 pub const FEATURE_PREFIX: &str = "features.";
@@ -34,6 +34,8 @@ pub struct Feature {
     pub reads: FeatureReads,
     /// Whether it is a quotient of two ints, which drops the fraction.
     pub divides_ints: bool,
+    /// The money of the window with which it computes. An amount beside the feature is converted too.
+    pub(crate) money: Option<Arc<FlowMoney>>,
     body: Typed,
     resources: Resources,
 }
@@ -140,8 +142,8 @@ impl FeatureSet {
             let message = format!("{}: {}", describe_place(text, error.offset), error.message);
             vec![Fault::new(Code::RuleSyntax, path, message)]
         })?;
-        let environment =
-            Environment { derived: &DerivedFacts::new(self.facts().collect()), ..*outer };
+        let derived = DerivedFacts::new(self.facts().collect()).with_money_of(self);
+        let environment = Environment { derived: &derived, ..*outer };
         let (mut builder, mut faults) = (ResourcesBuilder::new(&environment), Faults::new());
         // All features then read one list of window values, without a copy.
         for window in &self.windows {
@@ -155,6 +157,7 @@ impl FeatureSet {
             reads: Vec::new(),
             money: None,
         };
+        let money = checker.money_of_windows(&node);
         let (body, slots) = (checker.check(&node, None), checker.reads);
         let resources = builder.finish().map_err(|more| faults.extend(more));
         let (Some(body), Ok(resources), true) = (body, resources, faults.is_empty()) else {
@@ -180,6 +183,7 @@ impl FeatureSet {
                 body,
                 Typed::Term(Term::Arithmetic(Arithmetic::Divide, _), Type::Int)
             ),
+            money,
             body,
             resources,
         });

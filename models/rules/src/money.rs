@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::hash::{Hash, Hasher};
 
 use rust_decimal::Decimal;
+use sha2::{Digest, Sha256};
 use verdict_config::definition::{Currencies, FlowDefinition, currency_code};
 use verdict_config::{Schema, Value};
 
@@ -23,6 +24,7 @@ pub struct FlowMoney {
     amounts: Vec<Slot>,
     currency: Option<Slot>,
     currencies: Currencies,
+    rated_suffix: String,
 }
 
 // A valid flow has only finite rates.
@@ -38,17 +40,24 @@ impl FlowMoney {
     /// Finds the money of a flow in its schema.
     #[must_use]
     pub fn new(flow: &FlowDefinition, schema: &Schema) -> Self {
+        let currencies = flow.currencies();
         Self {
             amounts: flow.money_fields().filter_map(|name| schema.slot(name)).collect(),
             currency: flow.currency_field().and_then(|name| schema.slot(name)),
-            currencies: flow.currencies(),
+            rated_suffix: rated_suffix(&currencies),
+            currencies,
         }
     }
 
     /// Returns the money by which this flow reads a window that counts another flow.
     pub(crate) fn with_rates_of(&self, counted: &Self) -> Option<Self> {
         let currencies = self.currencies.with_rates_of(&counted.currencies)?;
-        Some(Self { amounts: self.amounts.clone(), currency: self.currency, currencies })
+        Some(Self {
+            amounts: self.amounts.clone(),
+            currency: self.currency,
+            currencies,
+            rated_suffix: counted.rated_suffix.clone(),
+        })
     }
 
     /// Returns the field with the currency of a request.
@@ -75,9 +84,15 @@ impl FlowMoney {
             && self.currency.is_some_and(|currency| !key.contains(&currency))
     }
 
-    /// Returns the end of the text of a series. It lacks the rates, so a new rate keeps the counts.
-    pub(crate) fn series_suffix(&self) -> [&str; 2] {
+    /// Returns the words that name the currency of a window.
+    pub(crate) fn currency_suffix(&self) -> [&str; 2] {
         self.currencies.reporting.as_deref().map_or([" by ", "currency"], |code| [" in ", code])
+    }
+
+    /// Returns the words that name the currencies with a rate. A first rate moves a currency's events
+    /// to another key, so it needs a new series. A changed rate keeps the series.
+    pub(crate) fn rated_suffix(&self) -> &str {
+        &self.rated_suffix
     }
 
     /// Returns the key of a request's series, given the value of its currency field.
@@ -106,10 +121,18 @@ impl FlowMoney {
     }
 
     /// Converts an amount into the reporting currency. It keeps its type, so an int is rounded.
-    /// Without a rate it stays as it is.
+    /// Without a rate it stays as it is. A recount passes the flow that decided, whose rate goes first.
     #[must_use]
-    pub fn convert(&self, amount: &Value, currency: Option<&Value>) -> Value {
-        let rate = self.currencies.convert(1.0, &code_of(currency)).amount;
+    pub fn convert(
+        &self,
+        amount: &Value,
+        currency: Option<&Value>,
+        decided_by: Option<&FlowDefinition>,
+    ) -> Value {
+        let code = code_of(currency);
+        let current = self.currencies.convert(1.0, &code);
+        let earlier = decided_by.filter(|_| !current.lacks_rate);
+        let rate = earlier.and_then(|flow| self.rate_in(flow, &code)).unwrap_or(current.amount);
         if rate == 1.0 {
             return amount.clone();
         }
@@ -124,6 +147,25 @@ impl FlowMoney {
             other => other.clone(),
         }
     }
+
+    /// Returns the rate of a currency in another version of the flow with the same reporting currency.
+    fn rate_in(&self, flow: &FlowDefinition, code: &str) -> Option<f64> {
+        let record = &flow.record.0;
+        let rate = record.rates.get(self.currencies.original(code))?;
+        (record.reporting_currency == self.currencies.reporting).then_some(*rate)
+    }
+}
+
+/// Returns a short digest of the currencies with a rate, because each series hashes this text.
+fn rated_suffix(currencies: &Currencies) -> String {
+    if currencies.rates().is_empty() {
+        return String::new();
+    }
+
+    let codes: Vec<&str> = currencies.rates().keys().map(String::as_str).collect();
+    let digest = Sha256::digest(codes.join("\n").as_bytes());
+    let number = digest.iter().take(8).fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
+    format!(" from {number:x}")
 }
 
 /// Returns the code in the value of a currency field. A usual one needs no copy.

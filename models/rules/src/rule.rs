@@ -395,9 +395,19 @@ impl WindowRead {
     /// `exact`: a window keeps its counts when one of them changes.
     #[must_use]
     pub fn series_text(&self) -> Cow<'_, str> {
+        let mut text = self.learnt_series_text();
+        if let Some(money) = &self.money {
+            text.to_mut().push_str(money.rated_suffix());
+        }
+        text
+    }
+
+    /// Returns [`Self::series_text`] as models name it. A model stays valid when a currency gets a rate.
+    #[must_use]
+    pub fn learnt_series_text(&self) -> Cow<'_, str> {
         let mut text = self.written_series_text();
         if let Some(money) = &self.money {
-            text.to_mut().extend(money.series_suffix());
+            text.to_mut().extend(money.currency_suffix());
         }
         text
     }

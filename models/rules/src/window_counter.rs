@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{
-    LabelDefinition, LabelValue, ListDefinition, Outcome, TableDefinition, WindowAggregate,
-    WindowDefinition,
+    FlowDefinition, LabelDefinition, LabelValue, ListDefinition, Outcome, TableDefinition,
+    WindowAggregate, WindowDefinition,
 };
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, Facts, Fault, Faults, Field, FieldType, Schema, TimestampMs, Value};
@@ -190,11 +190,13 @@ impl WindowCounter {
 
     /// Returns the key and the value of the event that a decision or its label adds. There is none
     /// without a key, or if the condition is false or unknown. `facts` have the counted flow's slots.
+    /// `decided_by` is the flow whose exchange rates a recount uses.
     #[must_use]
     pub fn event(
         &self,
         facts: &Facts,
         decision: DecisionFacts,
+        decided_by: Option<&FlowDefinition>,
         scratch: &mut Scratch,
     ) -> Option<(Value, Option<Value>)> {
         let counts = decision.label.is_some() == self.read.counts_labels()
@@ -212,7 +214,8 @@ impl WindowCounter {
             return Some((key, value.cloned()));
         };
         let currency = money.currency_field().and_then(|slot| facts.get(slot));
-        Some((money.key(key, currency), value.map(|amount| money.convert(amount, currency))))
+        let value = value.map(|amount| money.convert(amount, currency, decided_by));
+        Some((money.key(key, currency), value))
     }
 }
 

@@ -234,6 +234,27 @@ async fn a_crash_at_any_step_of_a_fill_loses_and_doubles_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_rate_counts_earlier_payments_and_keeps_the_rates_of_their_time() {
+    let flow_with = |rates: Json| {
+        let mut flow = payment_flow();
+        flow["fields"]["currency"] = json!({"type": "symbol"});
+        flow["record"] = json!({"reporting_currency": "EUR", "rates": rates});
+        flow
+    };
+    let node = Node::start(defaults, &[COUNT]).await;
+    node.change(&flow_with(json!({"USD": 0.5})), &[SUM]).await;
+    for currency in ["USD", "GBP"] {
+        let input = json!({"card": "a", "amount": 100, "currency": currency});
+        decide(&node.handle, "payment", request(input)).await.unwrap();
+    }
+    assert_eq!(node.value(SUM, "a"), 50.0);
+
+    node.change(&flow_with(json!({"USD": 0.25, "GBP": 2.0})), &[SUM]).await;
+    assert_eq!(node.value(SUM, "a"), 250.0);
+    assert!(!node.is_partial("a").await, "{}", node.warnings());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_window_that_lacks_a_field_stays_partial_and_an_erasure_is_no_loss() {
     let node = Node::start(defaults, &[COUNT]).await;
     node.pay("a", 3).await;

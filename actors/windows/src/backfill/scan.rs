@@ -284,8 +284,9 @@ impl<'a> Scan<'a> {
         let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
         if self.journal.counts_event(record.open.counted_at(), stored.at) {
             self.check_fields(&stored, &record, record.open.counted_at())?;
+            let decided_by = self.deciding_flow(&stored, &record);
             self.add_events(offset, stored.written_at(), &counted, |reader| {
-                reader.window_events(&record)
+                reader.recounted_events(&record, decided_by.as_deref())
             });
         }
         Ok(())
@@ -502,6 +503,17 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Returns the flow that made a decision; `None` if it cannot be compiled.
+    fn deciding_flow(
+        &mut self,
+        stored: &StoredRecord,
+        record: &DecisionRecord,
+    ) -> Option<Arc<CompiledFlow>> {
+        let (flow_of, journal) = (self.sources.flow_of, self.journal);
+        let compile = || flow_of(journal, &record.open, OpenRecord::stored_flow(&stored.open));
+        self.flows.entry(record.open.flow_hash).or_insert_with(compile).clone()
+    }
+
     /// Finds the windows that need a field which a record cannot give. A field that the client could
     /// have sent and left out is no loss, and neither is one that an operator has erased.
     fn check_fields(
@@ -510,9 +522,9 @@ impl<'a> Scan<'a> {
         record: &DecisionRecord,
         at: TimestampMs,
     ) -> Result<(), RecordReadError> {
-        let (Sources { state, flow_of, .. }, input) = (self.sources, record.input()?);
-        let compile = || flow_of(self.journal, &record.open, OpenRecord::stored_flow(&stored.open));
-        let then = self.flows.entry(record.open.flow_hash).or_insert_with(compile).clone();
+        let state = self.sources.state;
+        let input = record.input()?;
+        let then = self.deciding_flow(stored, record);
         let job = self.job;
         let mut readers = job.counters.iter().map(|counter| &counter.reader);
         let now = readers.find(|reader| **reader.name() == *job.flow);

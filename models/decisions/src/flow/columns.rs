@@ -123,7 +123,7 @@ pub(super) struct Definitions<'f> {
 impl Definitions<'_> {
     /// With `is_mixed`, the window takes amounts as they are, as before evaluation version 6.
     fn window(self, read: &WindowRead, is_mixed: bool) -> String {
-        let series = if is_mixed { read.written_series_text() } else { read.series_text() };
+        let series = if is_mixed { read.written_series_text() } else { read.learnt_series_text() };
         let mut text = format!("{}({series}", read.function.as_str());
 
         if let Some(named) = &read.named {

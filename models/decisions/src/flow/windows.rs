@@ -115,7 +115,18 @@ impl CompiledFlow {
     /// unit was erased, are unknown. Tests add nothing.
     #[must_use]
     pub fn window_events(&self, record: &DecisionRecord) -> Vec<WindowEvent> {
-        self.recorded_events(record, None)
+        self.recorded_events(record, None, None)
+    }
+
+    /// Returns [`Self::window_events`] at the exchange rates of the flow that decided, if it is known.
+    /// A recount then gives the sums that the decisions have read.
+    #[must_use]
+    pub fn recounted_events(
+        &self,
+        record: &DecisionRecord,
+        decided_by: Option<&Self>,
+    ) -> Vec<WindowEvent> {
+        self.recorded_events(record, None, decided_by.map(|flow| &flow.definition))
     }
 
     /// Returns the events that a label of a recorded decision adds to this flow's windows.
@@ -126,13 +137,14 @@ impl CompiledFlow {
         label: LabelValue,
         at: TimestampMs,
     ) -> Vec<WindowEvent> {
-        self.recorded_events(record, Some((label, at)))
+        self.recorded_events(record, Some((label, at)), None)
     }
 
     fn recorded_events(
         &self,
         record: &DecisionRecord,
         label: Option<(LabelValue, TimestampMs)>,
+        decided_by: Option<&FlowDefinition>,
     ) -> Vec<WindowEvent> {
         let open = &record.open;
         let counts = !open.test && self.counted_flows.contains(&open.flow);
@@ -141,13 +153,21 @@ impl CompiledFlow {
         let outcome = Some(open.counted_outcome());
         let decision =
             CountedDecision { flow, input: &input, as_of: open.counted_at(), outcome, label };
-        self.window_events_of(&decision)
+        self.counted_events(&decision, decided_by)
     }
 
     /// Returns the events that a decision, or one of its labels, adds to this flow's windows.
     /// Several windows may share a series, which must count the decision once.
     #[must_use]
     pub fn window_events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
+        self.counted_events(decision, None)
+    }
+
+    fn counted_events(
+        &self,
+        decision: &CountedDecision<'_>,
+        decided_by: Option<&FlowDefinition>,
+    ) -> Vec<WindowEvent> {
         let CountedDecision { flow, input, as_of, outcome, label } = *decision;
         if label.is_none() && input.contains_key(verdict_config::schema::CAUSE_FIELD) {
             return Vec::new();
@@ -157,7 +177,16 @@ impl CompiledFlow {
         let counters = self.counters_of(flow);
         let mut events: Vec<WindowEvent> = counters
             .filter(|counter| counter.read().counts_labels() == label.is_some())
-            .filter_map(|it| named_event(it, &it.read_facts(input), known, at, &mut scratch))
+            .filter_map(|counter| {
+                named_event(
+                    counter,
+                    &counter.read_facts(input),
+                    known,
+                    at,
+                    decided_by,
+                    &mut scratch,
+                )
+            })
             .collect();
         if flow == &*self.name && label.is_none() {
             let read = |slot| {
@@ -165,7 +194,7 @@ impl CompiledFlow {
                 let json = input.get(name).filter(|json| !json.is_null())?;
                 read_value_as(field, json, Decimals::Rounded).ok()
             };
-            events.extend(self.call_events(read, as_of));
+            events.extend(self.call_events(read, as_of, decided_by));
         }
         events
     }
@@ -179,10 +208,10 @@ impl CompiledFlow {
     ) -> Vec<WindowEvent> {
         let named = self.counters_of(&self.name);
         let named =
-            named.filter_map(|it| named_event(it, facts, decision, decision.as_of, scratch));
+            named.filter_map(|it| named_event(it, facts, decision, decision.as_of, None, scratch));
         let mut events = Vec::with_capacity(self.windows.len());
         events.extend(named);
-        events.extend(self.call_events(|slot| facts.get(slot).cloned(), decision.as_of));
+        events.extend(self.call_events(|slot| facts.get(slot).cloned(), decision.as_of, None));
         events
     }
 
@@ -195,6 +224,7 @@ impl CompiledFlow {
         &self,
         value_of: impl Fn(u32) -> Option<Value>,
         at: TimestampMs,
+        decided_by: Option<&FlowDefinition>,
     ) -> impl Iterator<Item = WindowEvent> {
         self.windows.iter().skip(self.counters.len()).filter_map(move |read| {
             let key_of = |slot| self.schema.window_key(slot, value_of(slot)?);
@@ -205,7 +235,7 @@ impl CompiledFlow {
             };
             if let Some(money) = &read.money {
                 let currency = read.currency_field().and_then(&value_of);
-                value = value.map(|amount| money.convert(&amount, currency.as_ref()));
+                value = value.map(|amount| money.convert(&amount, currency.as_ref(), decided_by));
             }
             let value = read.event_value(value.as_ref()).cloned();
             Some(WindowEvent { read: Arc::clone(read), key, value, at })
@@ -218,9 +248,10 @@ fn named_event(
     facts: &Facts,
     decision: DecisionFacts,
     at: TimestampMs,
+    decided_by: Option<&FlowDefinition>,
     scratch: &mut Scratch,
 ) -> Option<WindowEvent> {
-    let (key, value) = counter.event(facts, decision, scratch)?;
+    let (key, value) = counter.event(facts, decision, decided_by, scratch)?;
     let read = Arc::clone(counter.read());
     let at = if read.delay_ms() > 0 { decision.as_of } else { at };
     let is_time = read.function == WindowFunction::FirstSeen;

@@ -70,10 +70,10 @@ fn without_rates_each_currency_has_its_own_series() {
 }
 
 #[test]
-fn a_new_rate_keeps_the_series_and_older_evaluations_keep_theirs() {
+fn a_changed_rate_keeps_the_series_and_older_evaluations_keep_theirs() {
     let series = |world: World| world.compile().windows()[0].series_text().into_owned();
-    let other_rates = json!({"reporting_currency": "EUR", "rates": {"USD": 0.9}});
-    assert_eq!(series(world(rates())), r#""24h", card, amount) in EUR"#);
+    let other_rates = json!({"reporting_currency": "EUR", "rates": {"JPY": 0.007}});
+    assert!(series(world(rates())).starts_with(r#""24h", card, amount) in EUR from "#));
     assert_eq!(series(world(other_rates)), series(world(rates())));
 
     let older = World { evaluation: EvaluationVersion::V5, ..world(rates()) };
@@ -86,6 +86,50 @@ fn only_the_amount_beside_a_window_is_converted() {
     for (spent, outcome) in [("1981", "approve"), ("1982", "decline")] {
         let world = world(rates()).window(CALL, decimal(spent));
         assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], outcome);
+    }
+}
+
+#[test]
+fn an_amount_beside_a_feature_over_money_is_converted() {
+    let features =
+        json!({"paid": CALL, "again": "features.paid", "with_this": "features.again + amount"});
+
+    for when in ["features.again + amount > 2000", "features.with_this > 2000"] {
+        for (spent, outcome) in [("1981", "approve"), ("1982", "decline")] {
+            let rules = json!([{"id": "limit", "when": when, "then": {"outcome": "decline"}}]);
+            let world = world(rates()).with("features", features.clone()).rules("risk", rules);
+            let world = world.window(CALL, decimal(spent));
+            assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], outcome, "{when}");
+        }
+    }
+}
+
+#[test]
+fn a_first_rate_makes_a_new_series_and_keeps_models_valid() {
+    let mut world = with_model_of(EvaluationVersion::CURRENT);
+    let before = world.compile();
+    world.flow["record"]["rates"]["USD"] = json!(0.9);
+    let after = world.compile();
+
+    assert_ne!(before.windows()[0].series_text(), after.windows()[0].series_text());
+    assert_eq!(after.changed_definitions(&world.models["m"]), []);
+}
+
+#[test]
+fn a_recount_uses_the_rate_of_the_decision() {
+    let today = world(json!({"reporting_currency": "EUR", "rates": {"JPY": 0.01}})).compile();
+
+    for (earlier, amount) in [
+        (rates(), "18.3"),
+        (json!({"reporting_currency": "EUR"}), "30"),
+        (json!({"reporting_currency": "USD", "rates": {"JPY": 0.007}}), "30"),
+    ] {
+        let earlier = world(earlier);
+        let record = earlier.decide(payment(3_000, "JPY")).record;
+        let events = today.recounted_events(&record, Some(&*earlier.compile()));
+
+        let values: Vec<_> = events.into_iter().map(|event| event.value).collect();
+        assert_eq!(values, [Some(decimal(amount)), Some(decimal(amount))]);
     }
 }
 

@@ -21,13 +21,17 @@ impl Checker<'_, '_> {
         }
     }
 
-    fn money_of_windows(&self, node: &Node) -> Option<Arc<FlowMoney>> {
+    /// Returns the money of the windows with which a node computes, also through features.
+    pub(crate) fn money_of_windows(&self, node: &Node) -> Option<Arc<FlowMoney>> {
         let environment = self.builder.environment;
         let money = environment.money?;
 
         match &node.kind {
             NodeKind::Name(name) => {
-                environment.windows.iter().find(|read| *read.text == **name)?.money.clone()
+                match environment.windows.iter().find(|read| *read.text == **name) {
+                    Some(read) => read.money.clone(),
+                    None => environment.derived.money_of(name).cloned(),
+                }
             }
             NodeKind::Call(name, arguments) if name.starts_with("window_") => {
                 let mut functions = WindowFunction::ALL.into_iter();

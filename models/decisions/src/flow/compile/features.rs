@@ -35,7 +35,8 @@ impl Compiler<'_> {
             }
         }
         self.windows.clone_from(&self.features.windows);
-        self.derived = std::mem::take(&mut self.derived).after_features(self.features.facts());
+        let derived = std::mem::take(&mut self.derived).after_features(self.features.facts());
+        self.derived = derived.with_money_of(&self.features);
         self.columns = columns::list(self.definition, &self.schema, &self.features);
         self.check_open_features();
         let quotients = self.features.features.iter().filter(|it| it.divides_ints);

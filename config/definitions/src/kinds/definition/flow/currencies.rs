@@ -9,13 +9,20 @@ use serde_json::Value as Json;
 use super::FlowDefinition;
 use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
-use crate::{Code, Fault};
+use crate::{Code, Fault, FieldType};
 
 /// A longer text is no currency. It leaves room for names such as `AUSTRALIAN DOLLAR`.
 const CODE_BYTES_MAX: usize = 24;
 const RATES_MAX: usize = 512;
 /// Keeps every converted sum finite.
 const RATE_MAX: f64 = 1e12;
+
+/// Usual names, without separators. They are whole names, because `card_currency` is not the
+/// currency of the payment, and `amount_eur` is converted already.
+const CURRENCY_NAMES: [&str; 3] = ["currency", "currencycode", "ccy"];
+const MONEY_NAMES: [&str; 4] = ["amount", "total", "totalamount", "price"];
+const MINOR_UNIT_SUFFIXES: [&str; 2] = ["minor", "cents"];
+const PAYMENT_PREFIXES: [&str; 4] = ["payment", "transaction", "order", "charge"];
 
 /// An amount in the currency in which reports show it.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -96,20 +103,51 @@ pub(super) fn is_currency_code(text: &str) -> bool {
     text.len() == 3 && text.bytes().all(|letter| letter.is_ascii_uppercase())
 }
 
+/// Returns a field's name in small letters, without separators and without a prefix such as `order`.
+fn name_stem(name: &str) -> String {
+    let name = name.to_ascii_lowercase().replace('_', "");
+    let stem = PAYMENT_PREFIXES.iter().find_map(|prefix| name.strip_prefix(*prefix));
+    stem.unwrap_or(name.as_str()).to_owned()
+}
+
+fn is_money_name(name: &str) -> bool {
+    let stem = name_stem(name);
+    let major = MINOR_UNIT_SUFFIXES.iter().find_map(|suffix| stem.strip_suffix(*suffix));
+    MONEY_NAMES.contains(&major.unwrap_or(stem.as_str()))
+}
+
 impl FlowDefinition {
     /// Returns the field with the currency of the flow's money, if there is one.
     #[must_use]
     pub fn currency_field(&self) -> Option<&str> {
-        let name = self.record.0.currency.as_deref().unwrap_or("currency");
+        let stated = self.record.0.currency.as_deref();
+        let name = stated.or_else(|| self.find_currency_by_name())?;
         self.fields.get(name).is_some_and(|field| !field.is_sensitive()).then_some(name)
     }
 
-    /// Returns the fields that are in the currency of the request: its amount, and those with `unit: money`.
+    fn find_currency_by_name(&self) -> Option<&str> {
+        if self.fields.contains_key("currency") {
+            return Some("currency");
+        }
+
+        let named = self.fields.iter().filter(|(name, field)| {
+            matches!(field.field_type, FieldType::String | FieldType::Symbol | FieldType::Int)
+                && CURRENCY_NAMES.contains(&name_stem(name).as_str())
+        });
+        // The choice must not depend on the order of the fields.
+        named.map(|(name, _)| name.as_str()).min()
+    }
+
+    /// Returns the fields that are in the currency of the request: those with `unit: money`, and the
+    /// one that `record.amount` names, or else those with a usual name.
     pub fn money_fields(&self) -> impl Iterator<Item = &str> {
-        let amount = self.record.0.amount.as_deref().unwrap_or("amount");
+        let stated = self.record.0.amount.as_deref();
         let found = self.fields.iter().filter(move |(name, field)| {
-            field.field_type.is_number()
-                && (*name == amount || field.unit == Some(NumberUnit::Money))
+            let is_amount = match stated {
+                Some(amount) => *name == amount,
+                None => *name == "amount" || (field.unit.is_none() && is_money_name(name)),
+            };
+            field.field_type.is_number() && (is_amount || field.unit == Some(NumberUnit::Money))
         });
         found.map(|(name, _)| name.as_str())
     }
@@ -189,6 +227,40 @@ mod tests {
             let expected = Money { amount, currency, lacks_rate };
             assert_eq!(flow.currencies().convert(10.0, &currency_code(&value)), expected);
         }
+    }
+
+    fn flow_with(currency: &str, amount: &str, record: Json) -> FlowDefinition {
+        let fields = json!({
+            currency: {"type": "string"},
+            amount: {"type": "decimal"},
+            "net": {"type": "decimal"},
+        });
+        serde_json::from_value(json!({"flow": "shop", "fields": fields, "record": record})).unwrap()
+    }
+
+    #[test]
+    fn usual_names_need_no_statement() {
+        for (currency, amount) in [
+            ("currency_code", "total"),
+            ("ccy", "price"),
+            ("payment_currency", "amount_minor"),
+            ("currencyCode", "order_total"),
+        ] {
+            let flow = flow_with(currency, amount, json!({}));
+            assert_eq!(flow.currency_field(), Some(currency));
+            assert_eq!(flow.money_fields().collect::<Vec<_>>(), [amount]);
+        }
+    }
+
+    #[test]
+    fn similar_names_do_not_count_and_a_statement_goes_first() {
+        let similar = flow_with("card_currency", "amount_eur", json!({}));
+        assert_eq!(similar.currency_field(), None);
+        assert_eq!(similar.money_fields().count(), 0);
+
+        let stated = flow_with("ccy", "total", json!({"currency": "EUR", "amount": "net"}));
+        assert_eq!(stated.currency_field(), None);
+        assert_eq!(stated.money_fields().collect::<Vec<_>>(), ["net"]);
     }
 
     #[test]
