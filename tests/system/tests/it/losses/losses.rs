@@ -66,7 +66,21 @@ impl Site {
               "body": { "rule_set": "pay", "flow": "pay", "rules": [rule] } },
         ] });
         site.post(0, "/v1/changes", &set);
+
+        if !journal.contains("copy = false") {
+            site.wait_until_copies_rest();
+        }
         site
+    }
+
+    /// Waits until each node holds one copy. While the cluster forms, a node may push to its second
+    /// choice, which keeps that copy for some seconds.
+    fn wait_until_copies_rest(&self) {
+        let count_copies = |node: usize| {
+            let entries = self.data(node).join("copies").read_dir().into_iter().flatten().flatten();
+            entries.filter(|entry| entry.path().is_dir()).count()
+        };
+        eventually(|| [0, 1, 2].map(count_copies), |counts| *counts == [1; 3]);
     }
 
     fn start(&self, nodes: &[usize]) {
@@ -211,14 +225,6 @@ fn a_replacement_is_ready_only_when_each_journal_has_two_copies() {
     let site = Site::form("");
     let ids = site.decide_on_all();
     (0..3).for_each(|node| site.wait_until_safe(node, site.id_of(node)));
-
-    // A holder from the time of forming keeps its copy for some seconds.
-    let count_copies = |node: usize| {
-        let entries = site.data(node).join("copies").read_dir().into_iter().flatten().flatten();
-        entries.filter(|entry| entry.path().is_dir()).count()
-    };
-    eventually(|| (0..3).map(count_copies).sum::<usize>(), |copies| *copies == 3);
-
     let heir = site.holder_of(0);
     let (heir_id, other) = (site.id_of(heir), 3 - heir);
     assert_eq!(site.admin(other, &["safe-to-stop", "no-such-node"]).status.code(), Some(1));
