@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use verdict_config::{Facts, FieldType, Schema, Value};
 
+use crate::FlowMoney;
 use crate::bounds::{Bound, Bounds};
-use crate::{FEATURE_PREFIX, FeatureSet, FlowMoney};
 
 /// Position of a fact: fields of the schema first, then derived facts, then the set's windows.
 pub type Slot = u32;
@@ -53,11 +53,8 @@ impl DerivedFacts {
 
     /// Notes which features are in the currency of a window over money.
     #[must_use]
-    pub fn with_money_of(mut self, set: &FeatureSet) -> Self {
-        for feature in &set.features {
-            let Some(money) = &feature.money else { continue };
-            self.money.push((format!("{FEATURE_PREFIX}{}", feature.name), Arc::clone(money)));
-        }
+    pub fn with_money(mut self, money: impl Iterator<Item = (String, Arc<FlowMoney>)>) -> Self {
+        self.money.extend(money);
         self
     }
 

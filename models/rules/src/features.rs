@@ -135,6 +135,14 @@ impl FeatureSet {
         self.features.iter().map(|it| (format!("{FEATURE_PREFIX}{}", it.name), it.field_type))
     }
 
+    /// Returns the names of the features that compute with a window over money, with that money.
+    pub fn money(&self) -> impl Iterator<Item = (String, Arc<FlowMoney>)> {
+        self.features.iter().filter_map(|feature| {
+            let money = Arc::clone(feature.money.as_ref()?);
+            Some((format!("{FEATURE_PREFIX}{}", feature.name), money))
+        })
+    }
+
     /// Compiles one feature, and returns its worst-case cost.
     fn add(&mut self, name: &str, text: &str, outer: &Environment<'_>) -> Result<u64, Faults> {
         let path = &format!("{FEATURE_PREFIX}{name}");
@@ -142,7 +150,7 @@ impl FeatureSet {
             let message = format!("{}: {}", describe_place(text, error.offset), error.message);
             vec![Fault::new(Code::RuleSyntax, path, message)]
         })?;
-        let derived = DerivedFacts::new(self.facts().collect()).with_money_of(self);
+        let derived = DerivedFacts::new(self.facts().collect()).with_money(self.money());
         let environment = Environment { derived: &derived, ..*outer };
         let (mut builder, mut faults) = (ResourcesBuilder::new(&environment), Faults::new());
         // All features then read one list of window values, without a copy.

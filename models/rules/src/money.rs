@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use verdict_config::definition::{Currencies, FlowDefinition, currency_code};
 use verdict_config::{Schema, Value};
 
+use crate::WindowFunction;
 use crate::window::key_part;
-use crate::{Slot, WindowFunction};
 
 /// The end of the name of a window or a feature that adds amounts as they are. A flow has these only
 /// for models that learnt from such values.
@@ -21,8 +21,8 @@ pub const MIXED_SUFFIX: &str = "__mixed";
 /// The money of a flow's requests.
 #[derive(Debug, PartialEq)]
 pub struct FlowMoney {
-    amounts: Vec<Slot>,
-    currency: Option<Slot>,
+    amounts: Vec<u32>,
+    currency: Option<u32>,
     currencies: Currencies,
     rated_suffix: String,
 }
@@ -62,7 +62,7 @@ impl FlowMoney {
 
     /// Returns the field with the currency of a request.
     #[must_use]
-    pub const fn currency_field(&self) -> Option<Slot> {
+    pub const fn currency_field(&self) -> Option<u32> {
         self.currency
     }
 
@@ -73,12 +73,12 @@ impl FlowMoney {
     }
 
     /// Returns whether a field is converted into a reporting currency.
-    pub(crate) fn converts(&self, slot: Slot) -> bool {
+    pub(crate) fn converts(&self, slot: u32) -> bool {
         self.currencies.reporting.is_some() && self.amounts.contains(&slot)
     }
 
     /// Returns whether a window of this flow would mix currencies if it took amounts as they are.
-    pub(crate) fn would_mix(&self, function: WindowFunction, key: &[Slot], value: Slot) -> bool {
+    pub(crate) fn would_mix(&self, function: WindowFunction, key: &[u32], value: u32) -> bool {
         function != WindowFunction::Distinct
             && self.amounts.contains(&value)
             && self.currency.is_some_and(|currency| !key.contains(&currency))

@@ -58,7 +58,11 @@ impl Snapshot {
             encode_into(bytes, &(shard.len() as u64));
             bytes.extend_from_slice(&shard);
         }
-        encode_into(bytes, &self.saved.0.adopted);
+
+        let adopted = &self.saved.0.adopted;
+        if !adopted.is_empty() {
+            encode_into(bytes, adopted);
+        }
     }
 
     /// Returns the own parts in the form of a single node without a window key. Marks of evictions
@@ -150,7 +154,7 @@ impl WindowStore {
                 shard.restore(name, series);
             }
         }
-        // The snapshots of earlier releases end here.
+        // A snapshot without adopted parts ends here, as do those of earlier releases.
         if !bytes.is_empty() {
             progress.adopted = decode(&mut bytes)?;
         }

@@ -36,7 +36,7 @@ impl Compiler<'_> {
         }
         self.windows.clone_from(&self.features.windows);
         let derived = std::mem::take(&mut self.derived).after_features(self.features.facts());
-        self.derived = derived.with_money_of(&self.features);
+        self.derived = derived.with_money(self.features.money());
         self.columns = columns::list(self.definition, &self.schema, &self.features);
         self.check_open_features();
         let quotients = self.features.features.iter().filter(|it| it.divides_ints);

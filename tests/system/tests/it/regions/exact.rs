@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value as Json, json};
 
 use super::support::{Layout, Place, Regions};
-use crate::process::eventually;
+use crate::process::{eventually, run_alone};
 
 const EU: [u64; 3] = [1, 2, 3];
 const US: u64 = 4;
@@ -125,6 +125,7 @@ fn a_limit_holds_across_a_region_and_every_doubt_is_marked() {
 
 /// Starts three nodes with default settings, and with rules that lack the word `exact`.
 fn start_with_defaults() -> Regions {
+    run_alone();
     let cluster =
         Regions::start(Layout::near(&["a", "b", "c"].map(|zone| Place::voter("eu", zone))));
     let rules = RULES.replace(", exact", "");
