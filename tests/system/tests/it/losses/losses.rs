@@ -76,10 +76,7 @@ impl Site {
     /// Waits until each node holds one copy. While the cluster forms, a node may push to its second
     /// choice, which keeps that copy for some seconds.
     fn wait_until_copies_rest(&self) {
-        let count_copies = |node: usize| {
-            let entries = self.data(node).join("copies").read_dir().into_iter().flatten().flatten();
-            entries.filter(|entry| entry.path().is_dir()).count()
-        };
+        let count_copies = |node: usize| names_in(&self.data(node).join("copies")).len();
         eventually(|| [0, 1, 2].map(count_copies), |counts| *counts == [1; 3]);
     }
 
