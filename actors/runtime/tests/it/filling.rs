@@ -512,6 +512,12 @@ async fn a_history_stays_expired_in_an_inherited_journal() {
     node.outlast_journal().await;
 
     let journal = node.handle.windows().window_journal();
+    let has_first_segment = || {
+        let mut files = std::fs::read_dir(journal.folder()).unwrap().map(Result::unwrap);
+        files.any(|file| file.file_name().to_string_lossy().starts_with("segment-0000000001"))
+    };
+    until("the last reader of the dropped segment lets it go", || !has_first_segment()).await;
+
     let folder = tempfile::tempdir().unwrap();
     let inherited = folder.path().join(verdict_actors::journals::INHERITED_FOLDER);
     copy_folder(journal.folder(), &inherited.join(journal.id().to_string()));

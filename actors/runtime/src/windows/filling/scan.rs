@@ -298,7 +298,10 @@ impl<'a> Scan<'a> {
     fn add_record(&mut self, place: Place, id: DecisionId, at_ms: i64) -> Result<(), RuntimeError> {
         let Some((stored, counted)) = self.journal.get(id)?.zip(self.journal.counted_at(place)?)
         else {
-            self.lose_all(at_ms, &Cause::Unreadable);
+            // `run` reports a record that retention has dropped since the read of the index.
+            if self.journal.dropped_after(&self.job.flow, place).is_none_or(|it| it.0 < at_ms) {
+                self.lose_all(at_ms, &Cause::Unreadable);
+            }
             return Ok(());
         };
         if stored.flow != self.job.flow {
