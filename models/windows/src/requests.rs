@@ -251,6 +251,10 @@ impl Requests {
         self.others.get(hash).filter(|(_, origin)| *origin != FORGOTTEN_ORIGIN)
     }
 
+    pub fn is_forgotten(&self, hash: u128) -> bool {
+        self.others.get(hash).is_some_and(|(_, origin)| origin == FORGOTTEN_ORIGIN)
+    }
+
     pub fn forget_other(&mut self, hash: u128, options: &StoreOptions) {
         if let Some((request, _)) = self.other(hash) {
             self.others.push(request, FORGOTTEN_ORIGIN, options.requests_max);

@@ -7,6 +7,8 @@
 
 use std::time::{Duration, Instant};
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use verdict_config::definition::RecordMode;
 use verdict_journal::{DecisionId, RequestGuard};
 
@@ -67,7 +69,20 @@ impl Decision<'_> {
         {
             return Ok(RequestTurn::Decided(Box::new(response)));
         }
-        let Some((first, source)) = first else { return Ok(RequestTurn::Reserved(guard)) };
+
+        let retry = || Retry {
+            flow: flow.name().to_string(),
+            request_id: request_id.to_owned(),
+            body_sha256,
+        };
+        let Some((first, source)) = first else {
+            if self.shared_request.is_some_and(|it| store.is_first_decision_forgotten(it))
+                && let Some(response) = self.ask_heirs(retry).await
+            {
+                return Ok(RequestTurn::Decided(response));
+            }
+            return Ok(RequestTurn::Reserved(guard));
+        };
 
         let announced = peers.readings.of_decision(DecisionId(first.decision));
         if announced.is_some_and(|(body, _)| body != self.shared_body()) {
@@ -76,19 +91,19 @@ impl Decision<'_> {
         let node_id = first.origin;
         // A removed member never returns, so an error would only repeat itself.
         if !peers.is_member(node_id) {
+            if let Some(response) = self.ask_heirs(retry).await {
+                return Ok(RequestTurn::Decided(response));
+            }
             guard.mark_repeat();
             return Ok(RequestTurn::Reserved(guard));
         }
-        let retry =
-            Retry { flow: flow.name().to_string(), request_id: request_id.to_owned(), body_sha256 };
-        // A new decision may need the other half of the time.
-        let limit = Duration::from_millis(peers.settings().retry_timeout_ms)
-            .min(self.timing.deadline.saturating_duration_since(Instant::now()) / 2);
+
+        let limit = self.retry_timeout();
         // A batch would otherwise wait for a silent node once for each of its items.
         let silence = Duration::from_millis(peers.settings().partial_after_ms).max(limit);
         let fetched = match peers.lag_of(node_id).filter(|lag| *lag > silence) {
             Some(lag) => Ok(Err(format!("no batch of windows for {lag:.0?}"))),
-            None => tokio::time::timeout(limit, source.fetch(node_id, retry)).await,
+            None => tokio::time::timeout(limit, source.fetch(node_id, retry())).await,
         };
         match fetched.unwrap_or_else(|_| Err(format!("no response within {limit:?}"))) {
             Ok(FirstResponse::Found(response)) => return Ok(RequestTurn::Decided(response)),
@@ -105,5 +120,28 @@ impl Decision<'_> {
             }
         }
         Ok(RequestTurn::Reserved(guard))
+    }
+
+    /// Asks all members for a removed member's decision, which its heir may not have announced yet.
+    async fn ask_heirs(&self, retry: impl Fn() -> Retry) -> Option<Box<DecisionResponse>> {
+        let (source, roster) = (self.core.first_decisions.get()?, self.core.windows.peers.roster());
+        let mut responses: FuturesUnordered<_> =
+            roster.iter().map(|member| source.fetch(member.node_id, retry())).collect();
+
+        let first_found = async {
+            while let Some(response) = responses.next().await {
+                if let Ok(FirstResponse::Found(response)) = response {
+                    return Some(response);
+                }
+            }
+            None
+        };
+        tokio::time::timeout(self.retry_timeout(), first_found).await.ok()?
+    }
+
+    /// A new decision may need the other half of the time that is left.
+    fn retry_timeout(&self) -> Duration {
+        Duration::from_millis(self.core.windows.peers.settings().retry_timeout_ms)
+            .min(self.timing.deadline.saturating_duration_since(Instant::now()) / 2)
     }
 }

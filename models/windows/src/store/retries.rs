@@ -39,6 +39,12 @@ impl WindowStore {
         self.state.lock().requests.forget_other(request, &self.options);
     }
 
+    /// Returns whether another node has decided a request, and may have lost the record.
+    #[must_use]
+    pub fn is_first_decision_forgotten(&self, request: u128) -> bool {
+        self.state.lock().requests.is_forgotten(request)
+    }
+
     /// Returns whether an own decision is among [`Self::doubles`].
     #[must_use]
     pub fn is_waiting_double(&self, decision: u128) -> bool {
