@@ -126,8 +126,10 @@ fn a_limit_holds_across_a_region_and_every_doubt_is_marked() {
 /// Starts three nodes with default settings, and with rules that lack the word `exact`.
 fn start_with_defaults() -> Regions {
     run_alone();
-    let cluster =
-        Regions::start(Layout::near(&["a", "b", "c"].map(|zone| Place::voter("eu", zone))));
+    let timeout_ms = verdict_config::settings::WindowsSettings::default().exact_timeout_ms;
+    let layout = Layout::near(&["a", "b", "c"].map(|zone| Place::voter("eu", zone)))
+        .with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", &timeout_ms.to_string());
+    let cluster = Regions::start(layout);
     let rules = RULES.replace(", exact", "");
     cluster.apply(&[("flows/pay.yaml", FLOW), ("rules/limits.yaml", &rules)]);
     wait_exact(&cluster, &EU);

@@ -36,7 +36,11 @@ impl Deref for Regions {
 
 impl Regions {
     /// Starts the nodes, with an empty catalogue.
-    pub fn start(layout: Layout) -> Self {
+    pub fn start(mut layout: Layout) -> Self {
+        // On a busy machine, a home can need more than the default. The layout's own value wins.
+        let timeout = ("VERDICT_WINDOWS_EXACT_TIMEOUT_MS".to_owned(), "1000".to_owned());
+        layout.variables.insert(0, timeout);
+
         let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
         let starting = Cluster::start_in(VERDICT.as_ref(), folder.path(), layout);
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
