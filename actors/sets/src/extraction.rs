@@ -284,7 +284,9 @@ impl Reader<'_> {
         let version = self.deciding_flow(&recorded)?;
         let input = &record.input().map_err(record_error)?;
         if let Some(stage) = &self.query.stage {
-            row.context.money = version.money.as_ref().and_then(|money| money.read(input));
+            if let Some(money) = &version.money {
+                money.read_into(&mut row.context, input);
+            }
             response::read_into(&mut row.context, &record.open.answer, &version, stage)
                 .ok_or(LeftOut::Unreadable)?;
         }
@@ -315,8 +317,9 @@ impl Reader<'_> {
         let mut row = self.label_row(subject, outcome, Origin::Imported(imported.label), None)?;
 
         let is_open = |money: &&MoneyField| !imported.hidden.iter().any(|name| money.reads(name));
-        row.context.money =
-            self.money.as_ref().filter(is_open).and_then(|money| money.read(&imported.input));
+        if let Some(money) = self.money.as_ref().filter(is_open) {
+            money.read_into(&mut row.context, &imported.input);
+        }
 
         let source = Source { input: &imported.input, as_of: imported.at, decided: None };
         Ok(source.draft(row, query, &self.columns, self.access.journal()))

@@ -130,13 +130,13 @@ mod with_context {
     use verdict_learning::set::{Provenance, RowContext, SetRow};
 
     pub fn serialize<S: Serializer>(row: &SetRow, serializer: S) -> Result<S::Ok, S::Error> {
-        (row, &row.context, row.context.provenance).serialize(serializer)
+        (row, &row.context, row.context.provenance, row.context.currency).serialize(serializer)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SetRow, D::Error> {
-        let (row, context, provenance) =
-            <(SetRow, RowContext, Provenance)>::deserialize(deserializer)?;
-        Ok(SetRow { context: RowContext { provenance, ..context }, ..row })
+        let (row, context, provenance, currency) =
+            <(SetRow, RowContext, Provenance, u64)>::deserialize(deserializer)?;
+        Ok(SetRow { context: RowContext { provenance, currency, ..context }, ..row })
     }
 }
 

@@ -15,6 +15,7 @@ mod ensembles;
 mod hierarchy;
 pub mod links;
 mod models;
+mod money;
 mod raw_rows;
 mod reads;
 mod recorded;

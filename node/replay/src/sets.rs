@@ -37,6 +37,8 @@ struct StoredRow {
     arrivals: Arrivals,
     control_weight: Option<f64>,
     context: RowContext,
+    /// The currency of the context, whose own encoding lacks it.
+    currency: u64,
 }
 
 impl Sets {
@@ -62,15 +64,17 @@ impl Sets {
         control_weight: Option<f64>,
     ) -> Result<(), Fault> {
         let decision = &served.decision;
-        let context = RowContext {
+        let mut context = RowContext {
             outcome: decision.outcome,
             rule_outcome: decision.rule_outcome,
             rule_points: decision.rule_points,
             score: decision.scores.get(self.stage).copied().flatten(),
-            money: self.money.as_ref().and_then(|money| money.read(&past.input)),
             is_imported: past.as_of < self.imported_at,
             ..RowContext::default()
         };
+        if let Some(money) = &self.money {
+            money.read_into(&mut context, &past.input);
+        }
 
         self.count += 1;
         let row = StoredRow {
@@ -80,6 +84,7 @@ impl Sets {
             arrivals,
             control_weight,
             context,
+            currency: context.currency,
         };
         self.rows.append(&row).map(drop)
     }
@@ -132,7 +137,7 @@ impl StoredRow {
             labelled_at: self.arrivals.labelled_at(as_of),
             response: self.arrivals.response,
             control_weight: self.control_weight,
-            context: self.context,
+            context: RowContext { currency: self.currency, ..self.context },
         }
     }
 }

@@ -194,6 +194,10 @@ fn eval_measures_a_rare_label_and_warns_of_another_unit() {
     ] {
         assert!((found[name].as_f64().unwrap() - expected).abs() < 1e-9, "{name}: {found}");
     }
+    let mixed = "rate,paid,currency,fraud\n25 %,10,EUR,1\n25 %,3000,JPY,1\n1 %,5,EUR,0\n";
+    fs::write(here.join("mixed.csv"), mixed).unwrap();
+    let (found, errors) = eval("mixed.csv", " --amount paid");
+    assert!(found["amount_caught"].is_null() && errors.contains("several currencies"), "{errors}");
     let (found, errors) = eval("tail.csv", "");
     assert!(found["numbers_outside"]["rate"] == 1 && !errors.contains("the unit"), "{errors}");
     let (_, errors) = eval("plain.csv", "");

@@ -1,10 +1,14 @@
 //! The rest of a row's decision, with which a job compares whole decisions and not only scores.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{Currencies, FlowDefinition, Outcome, currency_code};
 use verdict_labels::fate::Reports;
 use verdict_labels::origin::{LabelOrigin, Stratum};
+
+use super::SetRow;
 
 /// What a flow did with a row. The rows of a query without `stage` have the default.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -19,6 +23,10 @@ pub struct RowContext {
     pub score: Option<f64>,
     /// The amount, in the reporting currency if the flow has one.
     pub money: Option<f64>,
+    /// A number for the currency of `money`, or 0 in a finished set, which has only one. Released
+    /// files and hashes have contexts without it, so an encoder writes it separately.
+    #[serde(skip)]
+    pub currency: u64,
     /// Whether the row comes from an import.
     pub is_imported: bool,
     /// Whether the flow let the row through for its control group.
@@ -62,6 +70,7 @@ impl Default for RowContext {
             rule_points: 0,
             score: None,
             money: None,
+            currency: 0,
             is_imported: false,
             is_control: false,
             is_stopped: false,
@@ -100,16 +109,38 @@ impl MoneyField {
         self.name == field || self.currencies.field.as_deref() == Some(field)
     }
 
-    /// Returns the amount of an input, unless its currency lacks a rate.
-    #[must_use]
-    pub fn read(&self, input: &Map<String, Json>) -> Option<f64> {
-        let value = input.get(&self.name)?;
-        let amount = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
+    /// Gives a row the amount of its input, unless its currency lacks a rate.
+    pub fn read_into(&self, context: &mut RowContext, input: &Map<String, Json>) {
+        let Some(value) = input.get(&self.name) else { return };
+        let Some(amount) = value.as_f64().or_else(|| value.as_str()?.parse().ok()) else { return };
 
         let currency = self.currencies.field.as_ref().and_then(|field| input.get(field));
         let code = currency.map(currency_code).unwrap_or_default();
         let money = self.currencies.convert(amount, &code);
 
-        (!money.lacks_rate && money.amount.is_finite()).then_some(money.amount)
+        context.money = (!money.lacks_rate && money.amount.is_finite()).then_some(money.amount);
+        context.currency = number_currency(money.currency);
+    }
+}
+
+/// Returns a number for a currency. Codes of up to seven bytes have different ones.
+fn number_currency(code: &str) -> u64 {
+    code.bytes().fold(0, |number: u64, byte| number.wrapping_mul(257).wrapping_add(byte.into()))
+}
+
+/// Keeps only the amounts in the most frequent currency, so that no gate adds two currencies.
+/// The other rows are then like those without a rate.
+pub(super) fn keep_one_currency(rows: &mut [SetRow]) {
+    let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+    for row in rows.iter().filter(|row| row.context.money.is_some()) {
+        *counts.entry(row.context.currency).or_default() += 1;
+    }
+    let kept = counts.into_iter().max_by_key(|(_, count)| *count).map(|(currency, _)| currency);
+
+    for row in rows {
+        if Some(row.context.currency) != kept {
+            row.context.money = None;
+        }
+        row.context.currency = 0;
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use verdict_config::definition::{DataPlan, SetManifest, SetQuery};
 use verdict_labels::enforcement::unenforced_note;
 
+use super::context::keep_one_currency;
 use super::sample::{Cutoffs, Sample};
 use super::{LeftOut, RowContext, RowKey, SetRow, TrainingSet, new_classes, weights};
 
@@ -177,6 +178,7 @@ impl<C: Candidate> Selection<C> {
             }
             rows.push(row);
         }
+        keep_one_currency(&mut rows);
         describe(self.query, rows, self.left_out)
     }
 }

@@ -122,3 +122,26 @@ fn the_last_rows_of_an_old_export_stay_young() {
     let rate = fraud_rate(&set, 10);
     assert!((0.085..0.115).contains(&rate), "{rate}");
 }
+
+#[test]
+fn the_amounts_of_a_set_have_one_currency() {
+    let fields = json!({"amount": {"type": "decimal"}, "currency": {"type": "symbol"}});
+    let rates = json!({"reporting_currency": "EUR", "rates": {"JPY": 0.5}});
+
+    for (record, of_yen) in [(json!({}), None), (rates, Some(5.0))] {
+        let flow = json!({"flow": "shop", "fields": fields, "record": record});
+        let money = MoneyField::of(&serde_json::from_value(flow).unwrap()).unwrap();
+        let mut observed = payments(500, 100).map(|mut payment| {
+            let currency = if payment.decision % 4 == 0 { "JPY" } else { "EUR" };
+            let input = json!({"amount": 10, "currency": currency});
+            money.read_into(&mut payment.context, input.as_object().unwrap());
+            payment
+        });
+
+        let set = build(query(json!({})), &mut observed);
+        assert_eq!(set.rows.len(), 400);
+        for row in set.all_rows() {
+            assert_eq!(row.context.money, if row.decision % 4 == 0 { of_yen } else { Some(10.0) });
+        }
+    }
+}

@@ -59,8 +59,8 @@ pub fn card(arguments: &CardArgs, output: &Output) -> CommandResult {
         card = card.measured_on(&model, &rows.dataset, &outputs, &source).map_err(refused)?;
         let ranking = detection.rank(model.manifest(), &rows, &outputs)?;
         if let Some(ranking) = ranking.filter(|_| label.is_some()) {
-            card.set_detection(&ranking, detection.card_cuts());
-            found = Some(detection.measures(&ranking));
+            card.set_detection(&ranking, detection.card_cuts(&rows));
+            found = Some(detection.measures(&ranking, &rows));
         }
     }
     data::write_bytes(&arguments.out, card.to_html(&model).as_bytes())?;

@@ -7,13 +7,14 @@ use serde_json::{Map, Value as Json, json};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelScores, ModelValue};
 use verdict_engines::Dataset;
 use verdict_engines::model::risk_ranking;
+use verdict_history_files::design::find_mixed_currencies;
 use verdict_stats::ranking::Ranking;
 use verdict_training::CardCuts;
 
-use super::score::read_rows;
+use super::score::convert_rows;
 use crate::Failure;
 use crate::output::Output;
-use crate::tables::TableArgs;
+use crate::tables::{Purpose, TableArgs};
 
 const THRESHOLD: f64 = 0.5;
 const K: u32 = 100;
@@ -42,12 +43,12 @@ pub struct MeasuredRows {
     pub dataset: Dataset,
     /// The names of all columns of the table.
     pub columns: Vec<String>,
-    /// The money of each row; empty without `--amount`.
+    /// The money of each row; empty without `--amount`, or with several currencies.
     amounts: Vec<f64>,
 }
 
 impl DetectionArgs {
-    /// Reads a table like [`read_rows`], with its amounts.
+    /// Reads a table as the input of a model, with its amounts.
     pub fn read_rows(
         &self,
         path: &Path,
@@ -56,12 +57,24 @@ impl DetectionArgs {
         options: &TableArgs,
         output: &Output,
     ) -> Result<MeasuredRows, Failure> {
+        let table = options.read(path, Purpose::Summary, output)?;
+        let mut money = self.amount.clone();
+        if let Some(name) = &self.amount
+            && let Some(currency) = find_mixed_currencies(&table, name)
+        {
+            output.warn(format!(
+                "`{currency}` has several currencies, so the report has no sums of `{name}`: give \
+                 the rows of one currency, or a converted column that ends in one, such as `{name}_eur`."
+            ));
+            money = None;
+        }
+
         let mut wider = manifest.clone();
         let column = |name| ModelColumn { name, kind: ColumnKind::Number };
-        wider.columns.extend(self.amount.clone().map(column));
-        let (mut dataset, columns) = read_rows(path, &wider, label, options, output)?;
+        wider.columns.extend(money.clone().map(column));
+        let (mut dataset, columns) = convert_rows(path, &table, &wider, label, options)?;
         let (mut amounts, mut absent) = (Vec::new(), 0);
-        if let Some(name) = &self.amount {
+        if let Some(name) = &money {
             dataset.columns.pop();
             for row in &mut dataset.rows {
                 if let Some(ModelValue::Number(amount)) = row.pop() {
@@ -100,16 +113,16 @@ impl DetectionArgs {
     }
 
     /// Returns the measures by name, after the threshold and the k that they use.
-    pub fn measures(&self, ranking: &Ranking) -> Map<String, Json> {
+    pub fn measures(&self, ranking: &Ranking, rows: &MeasuredRows) -> Map<String, Json> {
         let threshold = self.threshold.unwrap_or(THRESHOLD);
         let k = self.top.unwrap_or(K).min(ranking.total().weight() as u32);
-        let measures = ranking.measures(threshold, Some(k), self.amount.is_some());
+        let measures = ranking.measures(threshold, Some(k), !rows.amounts.is_empty());
         let measures = measures.into_iter().map(|(name, value)| (name, json!(value)));
         let all = [("threshold", json!(threshold)), ("k", json!(k))].into_iter().chain(measures);
         all.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    pub const fn card_cuts(&self) -> CardCuts {
-        CardCuts { threshold: self.threshold, k: self.top, has_amounts: self.amount.is_some() }
+    pub const fn card_cuts(&self, rows: &MeasuredRows) -> CardCuts {
+        CardCuts { threshold: self.threshold, k: self.top, has_amounts: !rows.amounts.is_empty() }
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value as Json, json};
+use verdict_config::csv::CsvText;
 use verdict_config::model::{ModelManifest, ModelRow, ModelScores};
 use verdict_engines::{Dataset, Lane, Model, ModelFiles};
 use verdict_tables::{Row, TableReader};
@@ -145,9 +146,20 @@ pub fn read_rows(
     output: &Output,
 ) -> Result<(Dataset, Vec<String>), Failure> {
     let table = options.read(path, Purpose::Summary, output)?;
-    let dataset = Dataset::table_for_model(&table, manifest, label);
+    convert_rows(path, &table, manifest, label, options)
+}
+
+/// Does the work of [`read_rows`] for a table in memory.
+pub(super) fn convert_rows(
+    path: &Path,
+    table: &CsvText,
+    manifest: &ModelManifest,
+    label: Option<&str>,
+    options: &TableArgs,
+) -> Result<(Dataset, Vec<String>), Failure> {
+    let dataset = Dataset::table_for_model(table, manifest, label);
     let mut dataset = dataset.map_err(|faults| data::in_file(faults, path))?;
-    dataset.sha256 = Some(super::inputs::content_hash(Some(path), &table, options)?);
+    dataset.sha256 = Some(super::inputs::content_hash(Some(path), table, options)?);
     Ok((dataset, tables::columns(&table.header)))
 }
 
@@ -267,7 +279,7 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     }
     let mut json = serde_json::to_value(&report).map_err(anyhow::Error::from)?;
     let ranking = detection.rank(manifest, &rows, &outputs)?;
-    let found = ranking.map(|ranking| detection.measures(&ranking));
+    let found = ranking.map(|ranking| detection.measures(&ranking, &rows));
     if output.is_json() {
         found.into_iter().flatten().for_each(|(name, value)| json[name] = value);
         json["numbers_outside"] = json!(outside);
