@@ -15,7 +15,6 @@ mod ensembles;
 mod hierarchy;
 pub mod links;
 mod models;
-mod money;
 mod raw_rows;
 mod reads;
 mod recorded;

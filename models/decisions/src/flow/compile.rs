@@ -23,7 +23,6 @@ use verdict_rules::{
     DerivedFacts, Environment, FeatureSet, FlowMoney, Phase, WindowCounter, WindowRead,
 };
 
-use super::money::mark_money;
 use super::sets::{FlowSet, SetUse};
 use super::{
     Choice, ClassifyStage, CompiledFlow, Fallback, FlowColumn, FlowError, FlowExperiment,
@@ -120,8 +119,8 @@ impl<'a> Compiler<'a> {
         let keys = definition.models.keys().map(String::as_str);
         let evaluation = dependencies.limits.evaluation;
         let schema = Schema::new(&definition.all_fields()).evaluated_by(evaluation);
-        let money = (evaluation >= EvaluationVersion::V6)
-            .then(|| FlowMoney::new(&mark_money(definition), &schema));
+        let money =
+            (evaluation >= EvaluationVersion::V6).then(|| FlowMoney::new(definition, &schema));
         Self {
             definition,
             dependencies,

@@ -12,7 +12,6 @@ use verdict_config::{Facts, TimestampMs, Value};
 use verdict_rules::{DecisionFacts, Scratch, WindowCounter, WindowFunction, WindowRead};
 
 use super::CompiledFlow;
-use super::money::states_currency;
 use crate::record::DecisionRecord;
 
 /// Event that a decision or a label adds to a window.
@@ -97,11 +96,6 @@ impl CompiledFlow {
             .extend(self.counters_of(&other.flow).flat_map(|it| it.fields().map(|(name, _)| name)));
         let record = &other.record.0;
         names.extend(other.currency_field().into_iter().chain(record.amount.as_deref()));
-        if states_currency(other) {
-            // Whether a number is money then depends on the other numbers.
-            let numbers = other.fields.iter().filter(|(_, field)| field.field_type.is_number());
-            names.extend(numbers.map(|(name, _)| name.as_str()));
-        }
         let money = serde_json::json!({
             "amount": record.amount,
             "currency": record.currency,

@@ -70,32 +70,6 @@ fn without_rates_each_currency_has_its_own_series() {
 }
 
 #[test]
-fn a_stated_currency_finds_an_amount_of_any_name() {
-    let record =
-        json!({"currency": "waehrung", "reporting_currency": "EUR", "rates": {"JPY": 0.5}});
-    let window = json!({"of": "sum", "over": "24h", "key": "card", "value": "betrag"});
-
-    for (own_type, other_type, counted) in [
-        ("decimal", "int", decimal("1500")),
-        ("int", "string", Value::Int(1_500)),
-        // A count beside the money stays as it is.
-        ("int", "decimal", Value::Int(3_000)),
-    ] {
-        let fields = json!({
-            "card": {"type": "symbol"},
-            "waehrung": {"type": "symbol"},
-            "betrag": {"type": own_type},
-            "other": {"type": other_type},
-        });
-        let world = World::new(flow()).with("fields", fields).with("rules", json!([]));
-        let world = world.with("record", record.clone()).with("windows", json!({"spent": window}));
-
-        let decided = world.decide(json!({"card": "c", "betrag": 3_000, "waehrung": "JPY"}));
-        assert_eq!(decided.window_events[0].value, Some(counted), "{own_type}, {other_type}");
-    }
-}
-
-#[test]
 fn a_changed_rate_keeps_the_series_and_older_evaluations_keep_theirs() {
     let series = |world: World| world.compile().windows()[0].series_text().into_owned();
     let other_rates = json!({"reporting_currency": "EUR", "rates": {"JPY": 0.007}});

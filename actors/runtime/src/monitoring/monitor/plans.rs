@@ -36,7 +36,7 @@ impl FlowPlan {
         let compiled = &state.flows.get(flow)?.flow;
         let schema = compiled.schema();
         let amount = monitor.costs.as_ref().and_then(|costs| costs.amount.as_deref());
-        let is_money = amount.is_some_and(|name| compiled.is_money(name));
+        let is_money = compiled.definition().money_fields().any(|name| Some(name) == amount);
         let currencies = is_money.then(|| compiled.definition().currencies());
 
         let mut hidden = monitor.fields();

@@ -9,7 +9,6 @@ use verdict_rules::{CounterContext, FlowMoney, WindowCounter, WindowRead, Window
 use super::Compiler;
 use crate::dependencies::FlowDependencies;
 use crate::flow::FlowFinding;
-use crate::flow::money::mark_money;
 
 impl Compiler<'_> {
     /// Compiles the named windows, and returns whether all are valid.
@@ -70,7 +69,7 @@ impl Compiler<'_> {
         };
         self.check_regions(counted)?;
         let counted_schema = Schema::new(&counted.all_fields()).evaluated_by(limits.evaluation);
-        let counted_money = Arc::new(FlowMoney::new(&mark_money(counted), &counted_schema));
+        let counted_money = Arc::new(FlowMoney::new(counted, &counted_schema));
         let context = CounterContext {
             money: self.money.as_ref().map(|own| [own, &counted_money]),
             schema: &self.schema,
