@@ -276,7 +276,7 @@ impl<'a> Scan<'a> {
         let Some((stored, counted)) = self.journal.get(id)?.zip(self.journal.counted_at(offset)?)
         else {
             // `run` reports a record that retention has dropped since the read of the index.
-            if self.journal.dropped_after(&self.job.flow, place).is_none_or(|it| it.0 < at_ms) {
+            if self.journal.dropped_after(&self.job.flow, offset).is_none_or(|it| it.0 < at_ms) {
                 self.lose_all(at_ms, &Cause::Unreadable);
             }
             return Ok(());
