@@ -53,13 +53,15 @@ class Firm:
         request = {"request_id": payment.request_id, "as_of": to_text(payment.at), "input": payment.input}
 
         payment.sent_at = self.clock.now()
+        started = time.monotonic()
         response = self.decide(node, request)
+        seconds = time.monotonic() - started
         payment.answered_at = self.clock.now()
         payment.decision_id = response["decision_id"]
         self.note_change(keys, origin=node)
 
         self.ledger.decide(payment)
-        self.report.count_payment(payment, response["degraded"])
+        self.report.count_payment(payment, response["degraded"], seconds)
         expect(f"the outcome of {payment.request_id} ({payment.decision_id})", response["outcome"], payment.outcome)
 
         if self.random.random() < RETRY_SHARE:

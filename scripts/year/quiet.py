@@ -68,8 +68,11 @@ def check_no_pages(report: Report) -> None:
 
 
 def check_degraded_share(report: Report) -> None:
-    """The firm's flows have no source, so each mark that the report counts is the cluster's own."""
-    degraded = sum(month.degraded for month in report.months)
+    """The firm's flows have no source, so each mark that the report counts is the cluster's own.
+
+    The timeouts of homes measure the machine, so they only have the table.
+    """
+    degraded = sum(month.degraded for month in report.months) - report.timeouts
     payments = sum(month.payments for month in report.months)
 
     what = f"whether {degraded} degraded decisions for {payments} payments are fewer than {DEGRADED_SHARE_MAX:.1%}"

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import time
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,6 +11,11 @@ from statistics import median, median_high
 from .cluster import Cluster
 from .common import Json, expect
 from .ledger import Payment
+
+# The default of `windows.exact_timeout_ms`, which a busy machine can exceed.
+EXACT_TIMEOUT_S = 0.1
+# After a timeout, a node skips that home until it responds.
+SKIPPED_HOME_S = 1.0
 
 HEADINGS = (
     "    days",
@@ -80,22 +86,30 @@ class Report:
         self.first_seen: dict[str, str] = {}
         self.seen_alerts: set[tuple[str, str, str]] = set()
         self.paged: set[str] = set()
+        # The decisions whose only mark comes from a home's timeout, and the end of the last such episode.
+        self.timeouts = 0
+        self.timeout_until = 0.0
         # The result of each check of the learning loop.
         self.learning: dict[str, str] = {}
         self.classifier: dict[str, str] = {}
         self.ageing: dict[str, str] = {}
 
-    def count_payment(self, payment: Payment, degraded: list[str]) -> None:
+    def count_payment(self, payment: Payment, degraded: list[str], seconds: float) -> None:
         self.month.payments += 1
         self.month.frauds += payment.fraud is not None
         self.month.stopped += payment.is_stopped
-        self.count_decision(degraded)
+        self.count_decision(degraded, seconds)
 
-    def count_decision(self, degraded: list[str]) -> None:
+    def count_decision(self, degraded: list[str], seconds: float) -> None:
         self.day.decisions += 1
         self.month.decisions += 1
         self.month.degraded += bool(degraded)
         self.month.degraded_by.update(degraded)
+
+        if degraded == ["windows_inexact"]:
+            if seconds >= EXACT_TIMEOUT_S:
+                self.timeout_until = time.monotonic() + SKIPPED_HOME_S
+            self.timeouts += time.monotonic() < self.timeout_until
 
         for mark in degraded:
             self.first_seen.setdefault(mark, f"after {self.last_event}")

@@ -3,6 +3,7 @@
 import csv
 import itertools
 import shutil
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -119,11 +120,14 @@ class ScoredFlow:
         nodes = self.firm.cluster.nodes
         node = nodes[payment.at // (6 * HOUR) % len(nodes)]
         request = {"request_id": payment.request_id, "as_of": to_text(payment.at), "input": payment.input}
+        started = time.monotonic()
         response = node.post(f"/v1/decisions/{FLOW}", request)
+        seconds = time.monotonic() - started
         payment.outcome = response["outcome"]
 
         self.live.append(payment)
-        self.firm.report.count_decision([mark for mark in response["degraded"] if not mark.startswith(INPUT_MARKS)])
+        marks = [mark for mark in response["degraded"] if not mark.startswith(INPUT_MARKS)]
+        self.firm.report.count_decision(marks, seconds)
         if payment.fraud and payment.outcome != "decline":
             self.awaiting_chargeback.append(payment)
 
