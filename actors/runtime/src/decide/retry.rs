@@ -124,7 +124,8 @@ impl Decision<'_> {
 
     /// Asks all members for a removed member's decision, which its heir may not have announced yet.
     async fn ask_heirs(&self, retry: impl Fn() -> Retry) -> Option<Box<DecisionResponse>> {
-        let (source, roster) = (self.core.first_decisions.get()?, self.core.windows.peers.roster());
+        let source = self.core.first_decisions.get()?;
+        let roster = self.core.windows.peers.roster();
         let mut responses: FuturesUnordered<_> =
             roster.iter().map(|member| source.fetch(member.node_id, retry())).collect();
 
