@@ -72,14 +72,16 @@ pub fn check_catalogue(
 }
 
 /// Compiles a catalogue and reuses the unchanged parts of `previous`. The evaluation version comes
-/// from `objects`, not from the limits.
+/// from `objects`, not from the limits. The key of lists comes from `previous` if the limits have none.
 #[must_use]
 pub fn compile(
     objects: &CatalogueObjects,
     previous: Option<&ServingState>,
     options: CompileOptions,
 ) -> Compilation {
-    let limits = RuleLimits { evaluation: objects.evaluation, ..options.limits };
+    let known_key = previous.map(|state| state.limits.list_key).unwrap_or_default();
+    let list_key = options.limits.list_key.or(known_key);
+    let limits = RuleLimits { evaluation: objects.evaluation, list_key, ..options.limits };
     let options = CompileOptions { limits, ..options };
     let nothing = OrderedMap::default();
     let before = previous.map_or(&nothing, |state| &state.objects);

@@ -28,6 +28,7 @@ use verdict_compiler::{
     CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, ServedRollouts,
     compile,
 };
+use verdict_config::definition::ListKey;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::embedded_models;
 use verdict_consensus::{Catalogue, Log, LogStatus};
@@ -211,7 +212,10 @@ impl Publisher {
         let started = Instant::now();
         let before = self.serving.state();
         let objects = CatalogueObjects::from(catalogue);
-        let options = CompileOptions { limits: self.limits, check: false };
+        // A new member gets the key with the log.
+        let list_key = ListKey::new(self.log.unit_key());
+        let options =
+            CompileOptions { limits: RuleLimits { list_key, ..self.limits }, check: false };
         let mut status = PublisherStatus {
             catalogue_revision: catalogue.revision(),
             ..(*self.serving.status()).clone()

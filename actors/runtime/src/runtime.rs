@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use verdict_blobs::BlobStore;
 use verdict_compiler::LastCompiled;
+use verdict_config::definition::ListKey;
 use verdict_config::settings::{MonitoringSettings, Settings, WindowsSettings};
 use verdict_consensus::Log;
 use verdict_inference::{
@@ -402,7 +403,7 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         &catalogue,
         &inference,
         &blobs,
-        options.rule_limits,
+        RuleLimits { list_key: ListKey::new(options.log.unit_key()), ..options.rule_limits },
         &options.compiled,
     )
     .map_err(StartError::Catalogue)?;

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use verdict_config::EvaluationVersion;
+use verdict_config::definition::ListKey;
 use verdict_config::settings::COST_UNITS_MAX;
 
 /// Limits of a rule set. A set beyond a limit is rejected when it is published.
@@ -25,6 +26,9 @@ pub struct RuleLimits {
     /// Version of evaluation. Only stored records have an earlier one, so it is no setting.
     #[serde(skip)]
     pub evaluation: EvaluationVersion,
+    /// The cluster's key for hashed entries of lists. It is no setting either.
+    #[serde(skip)]
+    pub list_key: ListKey,
 }
 
 impl Default for RuleLimits {
@@ -37,6 +41,7 @@ impl Default for RuleLimits {
             pattern_bytes_max: 1 << 20,
             cost_units_max: COST_UNITS_MAX,
             evaluation: EvaluationVersion::CURRENT,
+            list_key: ListKey::default(),
         }
     }
 }

@@ -16,7 +16,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex};
+use verdict_config::definition::{
+    ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex, ListKey,
+};
 use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
@@ -27,7 +29,7 @@ use crate::folding::{fold_code, has_single_spaces, single_spaces};
 /// Maximum length of a code list's entry in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1_024;
 
-/// Maximum number of keys among the hashed entries of a list. A look-up hashes once for each.
+/// Maximum number of public keys among the hashed entries of a list. A look-up hashes once for each.
 const HASH_KEYS_MAX: usize = 4;
 /// Maximum number of entries that leave a compiled list one by one. For more it is built again.
 const REMOVED_MAX: usize = 1_000;
@@ -38,6 +40,7 @@ pub struct CodeList {
     entries: Table,
     /// The keys of the entries that are hashes of texts, each with the number of its entries.
     hash_keys: BTreeMap<Box<str>, usize>,
+    list_key: ListKey,
     form: Option<NormalForm>,
     evaluation: EvaluationVersion,
 }
@@ -60,7 +63,7 @@ impl CodeList {
         definition: &ListDefinition,
         evaluation: EvaluationVersion,
     ) -> Result<Self, Faults> {
-        Self::build_in_form(definition, None, evaluation)
+        Self::build_in_form(definition, None, evaluation, ListKey::default())
     }
 
     /// Returns the compiled list that all rules share, with its entries in a normal form.
@@ -68,29 +71,37 @@ impl CodeList {
         definition: &ListDefinition,
         form: Option<NormalForm>,
         evaluation: EvaluationVersion,
+        list_key: ListKey,
     ) -> Result<Arc<Self>, Faults> {
-        let name = format!("codes {form:?} {evaluation:?}");
-        definition.entries.index(&name, || Self::build_in_form(definition, form, evaluation))
+        let name = format!("codes {form:?} {evaluation:?} {list_key:?}");
+        definition
+            .entries
+            .index(&name, || Self::build_in_form(definition, form, evaluation, list_key))
     }
 
     fn build_in_form(
         definition: &ListDefinition,
         form: Option<NormalForm>,
         evaluation: EvaluationVersion,
+        list_key: ListKey,
     ) -> Result<Self, Faults> {
         let mut faults = check_size(definition, ENTRIES_MAX);
         let entries = Table::with_capacity(definition.entries.len());
-        let mut list = Self { entries, hash_keys: BTreeMap::new(), form, evaluation };
+        let mut list = Self { entries, hash_keys: BTreeMap::new(), list_key, form, evaluation };
         for (position, entry) in definition.entries.iter().enumerate().take(ENTRIES_MAX) {
             faults.extend(list.add(&entry, position).err());
         }
         list.entries.sort();
-        if list.hash_keys.len() > HASH_KEYS_MAX {
+        if list.has_too_many_keys() {
             let message =
                 format!("hashed entries have at most {HASH_KEYS_MAX} keys: split the list");
             faults.push(Fault::new(Code::LimitExceeded, "entries", message));
         }
         if faults.is_empty() { Ok(list) } else { Err(faults) }
+    }
+
+    fn has_too_many_keys(&self) -> bool {
+        self.hash_keys.keys().filter(|key| !ListKey::is_secret(key)).count() > HASH_KEYS_MAX
     }
 
     fn normalise<'v>(&self, value: &'v str) -> Cow<'v, str> {
@@ -126,7 +137,14 @@ impl CodeList {
         self.entries.remove(&folded, expires_ms(entry))
     }
 
-    /// Returns the value of a hashed entry that matches a text in every spelling.
+    /// Returns the value of the entry with a key id that matches a text in every spelling, or `None` if
+    /// the id is that of another cluster's secret.
+    #[must_use]
+    pub fn keyed_entry(list_key: &ListKey, key_id: &str, text: &str) -> Option<String> {
+        list_key.hash(key_id, &fold(text, EvaluationVersion::V3))
+    }
+
+    /// Returns the value of such an entry under a public key, as earlier releases wrote it.
     #[must_use]
     pub fn hashed_entry(key: &str, text: &str) -> String {
         ListEntry::hashed_value(key, &fold(text, EvaluationVersion::V3))
@@ -172,7 +190,9 @@ impl CodeList {
             Some(folded) => is_valid(folded),
             None => is_valid(&fold(text, self.evaluation)),
         };
-        is_listed || self.hash_keys.keys().any(|key| is_valid(&Self::hashed_entry(key, text)))
+        let mut hashes =
+            self.hash_keys.keys().filter_map(|key| Self::keyed_entry(&self.list_key, key, text));
+        is_listed || hashes.any(|hash| is_valid(&hash))
     }
 }
 
@@ -186,7 +206,7 @@ impl ListIndex for CodeList {
         for (position, entry) in &delta.added {
             list.add(entry, *position).ok()?;
         }
-        if list.hash_keys.len() > HASH_KEYS_MAX || list.entries.is_crowded() {
+        if list.has_too_many_keys() || list.entries.is_crowded() {
             return None;
         }
         list.entries.sort();
@@ -392,7 +412,7 @@ mod tests {
                 1..30,
             ),
         ) {
-            let compile = |list: &_| CodeList::shared(list, None, EvaluationVersion::CURRENT).unwrap();
+            let compile = |list: &_| CodeList::shared(list, None, EvaluationVersion::CURRENT, ListKey::default()).unwrap();
             let mut definition = list(Vec::new());
             for (text, expires, is_hashed, removes) in &steps {
                 let hashed = CodeList::hashed_entry(&"0".repeat(32), text);
@@ -447,7 +467,8 @@ mod tests {
 
             let found = [EvaluationVersion::V4, EvaluationVersion::V5].map(|version| {
                 let form = form.evaluated_by(version);
-                let codes = CodeList::build_in_form(&list, Some(form), version).unwrap();
+                let codes = CodeList::build_in_form(&list, Some(form), version, ListKey::default())
+                    .unwrap();
                 codes.contains(&form.apply(sent), TimestampMs(0))
             });
             assert_eq!(found, expected, "{listed} {sent}");

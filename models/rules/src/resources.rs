@@ -206,7 +206,8 @@ impl<'e> ResourcesBuilder<'e> {
             return Some(*known);
         }
         let list = self.environment.lists.get(name)?;
-        let built = CodeList::shared(list, form, self.environment.limits.evaluation);
+        let limits = &self.environment.limits;
+        let built = CodeList::shared(list, form, limits.evaluation, limits.list_key);
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
             self.built.code_lists.push((name.into(), list));

@@ -3,6 +3,7 @@
 mod entries;
 mod facts;
 mod indexes;
+mod key;
 mod patch;
 mod signature;
 mod splice;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use self::entries::ListEntries;
 pub use self::facts::Maintainer;
 pub use self::indexes::ListIndex;
+pub use self::key::ListKey;
 pub use self::patch::{ListDelta, ListPatch};
 pub use self::signature::{LISTED_UNIT, SIGNATURE_COLUMNS, Signature};
 pub use self::splice::TextUndo;
