@@ -19,7 +19,7 @@ use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 pub use field_spelling::FieldSpelling;
 pub use numbers::{DecimalMark, NumberUnit};
-pub use roles::{ColumnRole, guess_role, name_words};
+pub use roles::{ColumnRole, guess_role, name_words, split_name};
 pub use times::{DateOrder, TimeSteps};
 pub use typed::{plain_time, typed_text, typed_value};
 

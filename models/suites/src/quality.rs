@@ -1,6 +1,8 @@
 //! Metrics with their limits, over all rows and over slices.
 
-use verdict_config::definition::{DetectionLimits, QualityLimits, SliceTest};
+use verdict_config::definition::{
+    DetectionLimits, QualityLimits, SliceTest, find_mixed_currencies,
+};
 use verdict_config::model::{ColumnKind, ModelValue};
 use verdict_stats::calibration::{CALIBRATION_BINS, expected_calibration_error};
 use verdict_stats::metrics::{Confusion, brier_binary, brier_multiclass};
@@ -89,6 +91,9 @@ fn measure(data: &Scored<'_>, rows: &[usize], limits: &QualityLimits) -> Checks 
 fn measure_detection(data: &Scored<'_>, rows: &[usize], limits: &DetectionLimits) -> Checks {
     let positives = data.positives()?;
     let amounts = limits.amount.as_ref().map(|name| cells(data.table, name)).transpose()?;
+    if let Some(name) = &limits.amount {
+        require_one_currency(data, rows, name)?;
+    }
     let (mut scored, mut absent) = (Vec::new(), 0);
     for &row in rows {
         let read = |cells: &Vec<&str>| data.model.scorer.read_cell(cells[row], ColumnKind::Number);
@@ -113,6 +118,20 @@ fn measure_detection(data: &Scored<'_>, rows: &[usize], limits: &DetectionLimits
     };
     let measures = Ranking::new(scored).measures(threshold, limits.k, amounts.is_some());
     Ok(measures.into_iter().map(judge).collect())
+}
+
+fn require_one_currency(data: &Scored<'_>, rows: &[usize], amount: &str) -> Result<(), String> {
+    let cells = |column: usize| {
+        let found = rows.iter().filter_map(move |row| data.table.rows[*row].get(column));
+        found.map(String::as_str)
+    };
+    let Some(currency) = find_mixed_currencies(&data.table.columns, amount, cells) else {
+        return Ok(());
+    };
+    Err(format!(
+        "{currency:?} has several currencies, so {amount:?} has no sum: name a converted column \
+         that ends in one of them, such as \"{amount}_eur\""
+    ))
 }
 
 /// Compares the model with one that ignores its input.

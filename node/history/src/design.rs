@@ -24,7 +24,6 @@ use verdict_tables::Progress;
 
 pub use candidates::{Candidate, Formula, Window};
 pub use fields::FieldDesign;
-pub use money::find_mixed_currencies;
 
 use crate::Survey;
 use crate::description::Description;

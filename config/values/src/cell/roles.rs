@@ -80,6 +80,15 @@ pub fn guess_role<'a>(name: &str, cells: impl Iterator<Item = &'a str>) -> Optio
 /// `code` and `postcode`.
 #[must_use]
 pub fn name_words(name: &str) -> Vec<String> {
+    let mut words = split_name(name);
+    let joined: Vec<String> = words.windows(2).map(|pair| pair.concat()).collect();
+    words.extend(joined);
+    words
+}
+
+/// Returns the single words of a name in lower case.
+#[must_use]
+pub fn split_name(name: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut after_lower = false;
     for character in name.chars() {
@@ -97,7 +106,5 @@ pub fn name_words(name: &str) -> Vec<String> {
         }
     }
     words.retain(|word| !word.is_empty());
-    let joined: Vec<String> = words.windows(2).map(|pair| pair.concat()).collect();
-    words.extend(joined);
     words
 }

@@ -40,7 +40,15 @@ pub fn amounts(
         };
         Ok(if let ModelValue::Number(amount) = cell { Some(amount) } else { None })
     };
-    rows.iter().map(read).collect()
+    let cells: Vec<Option<f64>> = rows.iter().map(read).collect::<Result<_, _>>()?;
+
+    // The cells of the flow's money are in the currencies of their requests. Contexts have one currency.
+    let converted: Vec<Option<f64>> = rows.iter().map(|row| row.stored.context.money).collect();
+    let is_same = |(cell, money): (&Option<f64>, &Option<f64>)| cell > &Some(0.0) && cell == money;
+    if cells.iter().zip(&converted).any(is_same) {
+        return Ok(converted);
+    }
+    Ok(cells)
 }
 
 impl Trial<'_> {

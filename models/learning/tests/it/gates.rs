@@ -91,6 +91,22 @@ fn limits_on_detection_and_money_stop_a_challenger() {
 }
 
 #[test]
+fn the_flows_money_counts_in_the_currency_of_the_contexts() {
+    let task = recent_task(json!({ "gates": { "detection": { "amount": "amount" } } }));
+    let caught = |foreign_rate: f64| {
+        let mut set = drift();
+        for (position, row) in set.rows.iter_mut().enumerate() {
+            let ModelValue::Number(amount) = row.cells[0] else { panic!("the amount comes first") };
+            let rate = if position.is_multiple_of(2) { 1.0 } else { foreign_rate };
+            row.context.money = Some(amount * rate);
+        }
+        let learned = run(&task, &LINEAR, &set).unwrap();
+        find(&learned, "detection:amount_caught").value.unwrap()
+    };
+    assert!(caught(0.01) < 0.8 * caught(1.0));
+}
+
+#[test]
 fn average_precision_is_a_gate_by_default_only_for_a_rare_label() {
     let has_gate = |intercept: f64| {
         let set = payments(&[(8_000, [0.006, 0.05, 1.0, intercept])]);

@@ -208,6 +208,27 @@ fn the_hash_covers_tests_and_data_only() {
 }
 
 #[test]
+fn a_limit_on_money_never_adds_two_currencies() {
+    let row = |id: usize| {
+        let currency = if id.is_multiple_of(3) { "JPY" } else { "EUR" };
+        let truth = (id % 2).to_string();
+        ["10", "", "0.5", &truth, currency, "1"].map(str::to_owned).to_vec()
+    };
+    let table = TableDefinition {
+        columns: ["paid", "note", "new", "truth", "currency", "paid_eur"].map(str::to_owned).into(),
+        rows: (0..400).map(row).collect(),
+        ..TableDefinition::default()
+    };
+    let tables = [("rows".to_owned(), table)].into();
+
+    for (amount, is_refused) in [("paid", true), ("paid_eur", false)] {
+        let tests = suite(json!({ "quality": { "detection": { "amount": amount } } }));
+        let checks = run(&tests, &tables, &column("new"), Champion::Model(&column("new")));
+        assert_eq!(format!("{checks:?}").contains("several currencies"), is_refused, "{checks:?}");
+    }
+}
+
+#[test]
 fn a_rare_label_has_limits_on_detection_and_a_test_of_average_precision() {
     // Each 25th row is positive. `old` finds them all, and `new` puts 16 negatives above them.
     let row = |id: usize| {

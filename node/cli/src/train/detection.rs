@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::Args;
 use serde_json::{Map, Value as Json, json};
+use verdict_config::definition::find_mixed_currencies;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelScores, ModelValue};
 use verdict_engines::Dataset;
 use verdict_engines::model::risk_ranking;
-use verdict_history_files::design::find_mixed_currencies;
 use verdict_stats::ranking::Ranking;
 use verdict_training::CardCuts;
 
@@ -60,7 +60,8 @@ impl DetectionArgs {
         let table = options.read(path, Purpose::Summary, output)?;
         let mut money = self.amount.clone();
         if let Some(name) = &self.amount
-            && let Some(currency) = find_mixed_currencies(&table, name)
+            && let Some(currency) =
+                find_mixed_currencies(&table.header, name, |column| table.cells(column))
         {
             output.warn(format!(
                 "`{currency}` has several currencies, so the report has no sums of `{name}`: give \

@@ -1,16 +1,11 @@
 //! The field with the money, and the field with its currency.
 
-use std::collections::BTreeSet;
-
-use verdict_config::cell::parse_bool;
-use verdict_config::csv::CsvText;
-use verdict_config::definition::currency_code;
 use verdict_config::{Code, Fault, FieldType};
 
 use super::signs::NAMED_RANK_MAX;
 use super::{Design, FieldDesign};
 use crate::description::Description;
-use crate::names::{has_ending, has_word, is_named};
+use crate::names::{has_word, is_named};
 
 /// Words for a part of a payment, or for another sum beside it.
 const PART_WORDS: &str =
@@ -18,24 +13,6 @@ const PART_WORDS: &str =
 const CURRENCY_WORDS: &str = "currency currencycode ccy curr wahrung moneda devise";
 /// Whole numbers that are nearly all up to this one are a count.
 const COUNT_MAX: f64 = 9.0;
-
-/// Returns the column of a table that gives its column `money` several currencies, if there is one.
-#[must_use]
-pub fn find_mixed_currencies<'a>(table: &'a CsvText, money: &str) -> Option<&'a str> {
-    let money_position = table.header.iter().position(|name| name == money)?;
-    let columns = table.header.iter().enumerate();
-    let named = columns.filter(|(_, name)| *name != money && has_ending(name, CURRENCY_WORDS));
-    let (position, name) = named.min_by_key(|(position, _)| position.abs_diff(money_position))?;
-
-    // A column such as `is_foreign_currency` names no currency.
-    let cells = table.cells(position).filter(|cell| parse_bool(cell).is_none());
-    let mut codes: BTreeSet<String> = cells.map(|cell| currency_code(&cell.into())).collect();
-    codes.remove("");
-
-    // A column such as `amount_eur` is converted already.
-    let is_converted = codes.iter().any(|code| has_ending(money, &code.to_lowercase()));
-    (codes.len() > 1 && !is_converted).then_some(name)
-}
 
 impl FieldDesign {
     /// Returns whether the values can be those of payments, whatever the name says.
@@ -110,25 +87,5 @@ impl Design {
              has a `reporting_currency` and `rates`.",
             currency.cells.column, currency.distinct
         ));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use verdict_config::csv::{CsvOptions, read_csv};
-
-    use super::*;
-
-    #[test]
-    fn only_several_codes_beside_an_unconverted_amount_mix_currencies() {
-        for (text, money, expected) in [
-            ("paid,currency_code\n1,EUR\n2,JPY\n", "paid", Some("currency_code")),
-            ("paid,currency\n1,EUR\n2,eur\n3,\n", "paid", None),
-            ("paid_eur,currency\n1,EUR\n2,JPY\n", "paid_eur", None),
-            ("paid,is_foreign_currency\n1,true\n2,false\n", "paid", None),
-        ] {
-            let table = read_csv(text.as_bytes(), &CsvOptions::default()).unwrap();
-            assert_eq!(find_mixed_currencies(&table, money), expected, "{text}");
-        }
     }
 }

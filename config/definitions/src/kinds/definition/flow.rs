@@ -3,6 +3,7 @@
 mod accuracy;
 mod currencies;
 mod features;
+mod money_names;
 mod raw_rows;
 mod record;
 mod regions;
@@ -31,6 +32,7 @@ use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 pub use accuracy::AccuracyDefinition;
 pub use currencies::{Currencies, Money, currency_code};
 pub use features::{FEATURES_MAX, FeatureDefinition};
+pub use money_names::find_mixed_currencies;
 pub use raw_rows::{ABSENT_TEXTS_MAX, RawRows};
 pub use record::{INDEXED_MAX, KEEP_DAYS_MAX, RecordDefinition, RecordMode, RecordOptions};
 pub use regions::{REGIONS_MAX, allows_region};

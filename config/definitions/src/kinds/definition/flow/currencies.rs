@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::FlowDefinition;
+use super::money_names::{find_currency_owner, find_money_owner, mentions_money};
 use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, FieldType};
@@ -16,13 +17,6 @@ const CODE_BYTES_MAX: usize = 24;
 const RATES_MAX: usize = 512;
 /// Keeps every converted sum finite.
 const RATE_MAX: f64 = 1e12;
-
-/// Usual names, without separators. They are whole names, because `card_currency` is not the
-/// currency of the payment, and `amount_eur` is converted already.
-const CURRENCY_NAMES: [&str; 3] = ["currency", "currencycode", "ccy"];
-const MONEY_NAMES: [&str; 4] = ["amount", "total", "totalamount", "price"];
-const MINOR_UNIT_SUFFIXES: [&str; 2] = ["minor", "cents"];
-const PAYMENT_PREFIXES: [&str; 4] = ["payment", "transaction", "order", "charge"];
 
 /// An amount in the currency in which reports show it.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -103,19 +97,6 @@ pub(super) fn is_currency_code(text: &str) -> bool {
     text.len() == 3 && text.bytes().all(|letter| letter.is_ascii_uppercase())
 }
 
-/// Returns a field's name in small letters, without separators and without a prefix such as `order`.
-fn name_stem(name: &str) -> String {
-    let name = name.to_ascii_lowercase().replace('_', "");
-    let stem = PAYMENT_PREFIXES.iter().find_map(|prefix| name.strip_prefix(*prefix));
-    stem.unwrap_or(name.as_str()).to_owned()
-}
-
-fn is_money_name(name: &str) -> bool {
-    let stem = name_stem(name);
-    let major = MINOR_UNIT_SUFFIXES.iter().find_map(|suffix| stem.strip_suffix(*suffix));
-    MONEY_NAMES.contains(&major.unwrap_or(stem.as_str()))
-}
-
 impl FlowDefinition {
     /// Returns the field with the currency of the flow's money, if there is one.
     #[must_use]
@@ -130,26 +111,65 @@ impl FlowDefinition {
             return Some("currency");
         }
 
-        let named = self.fields.iter().filter(|(name, field)| {
-            matches!(field.field_type, FieldType::String | FieldType::Symbol | FieldType::Int)
-                && CURRENCY_NAMES.contains(&name_stem(name).as_str())
-        });
+        // `billing_currency` needs a `billing_amount`, and `card_currency` is not the payment's.
+        let has_money = |owner: &Vec<String>| {
+            self.plain_numbers().any(|name| find_money_owner(name).as_ref() == Some(owner))
+        };
+        let named = self.currency_names().filter(|(owner, _)| owner.is_empty() || has_money(owner));
         // The choice must not depend on the order of the fields.
-        named.map(|(name, _)| name.as_str()).min()
+        named.min().map(|(_, name)| name)
+    }
+
+    /// Returns each field whose name suggests a currency, after its owner.
+    fn currency_names(&self) -> impl Iterator<Item = (Vec<String>, &str)> {
+        let codes = self.fields.iter().filter(|(_, field)| {
+            matches!(field.field_type, FieldType::String | FieldType::Symbol | FieldType::Int)
+        });
+        codes.filter_map(|(name, _)| Some((find_currency_owner(name)?, name.as_str())))
+    }
+
+    /// Returns the numbers that declare no unit.
+    fn plain_numbers(&self) -> impl Iterator<Item = &str> {
+        let numbers = self.fields.iter().filter(|(_, field)| field.field_type.is_number());
+        numbers.filter(|(_, field)| field.unit.is_none()).map(|(name, _)| name.as_str())
     }
 
     /// Returns the fields that are in the currency of the request: those with `unit: money`, and the
-    /// one that `record.amount` names, or else those with a usual name.
+    /// one that `record.amount` names, or else those that look like money.
     pub fn money_fields(&self) -> impl Iterator<Item = &str> {
-        let stated = self.record.0.amount.as_deref();
+        let amounts = match self.record.0.amount.as_deref() {
+            Some(stated) => vec![stated],
+            None => self.guess_money_fields(),
+        };
         let found = self.fields.iter().filter(move |(name, field)| {
-            let is_amount = match stated {
-                Some(amount) => *name == amount,
-                None => *name == "amount" || (field.unit.is_none() && is_money_name(name)),
-            };
-            field.field_type.is_number() && (is_amount || field.unit == Some(NumberUnit::Money))
+            let is_money =
+                amounts.contains(&name.as_str()) || field.unit == Some(NumberUnit::Money);
+            field.field_type.is_number() && is_money
         });
         found.map(|(name, _)| name.as_str())
+    }
+
+    fn guess_money_fields(&self) -> Vec<&str> {
+        let currency = self.currency_field();
+        let is_declared = self.fields.values().any(|field| field.unit == Some(NumberUnit::Money));
+        let is_named = self.plain_numbers().any(mentions_money);
+
+        // A currency belongs to some number, in whatever language. Money is a decimal if any field is.
+        if currency.is_some() && !is_declared && !is_named {
+            let is_decimal = |name: &&str| self.fields[*name].field_type == FieldType::Decimal;
+            let numbers = self.plain_numbers().filter(|name| Some(*name) != currency);
+            let (decimals, others): (Vec<_>, Vec<_>) = numbers.partition(is_decimal);
+            return if decimals.is_empty() { others } else { decimals };
+        }
+
+        // `settlement_amount` is in `settlement_currency`, if the flow has that field.
+        let has_other_currency = |owner: Vec<String>| {
+            let mut others = self.currency_names().filter(|(_, name)| Some(*name) != currency);
+            !owner.is_empty() && others.any(|(other, _)| other == owner)
+        };
+        let is_money =
+            |name: &&str| find_money_owner(name).is_some_and(|owner| !has_other_currency(owner));
+        self.plain_numbers().filter(is_money).collect()
     }
 
     /// Returns the conversion of the flow's money.
@@ -245,10 +265,42 @@ mod tests {
             ("ccy", "price"),
             ("payment_currency", "amount_minor"),
             ("currencyCode", "order_total"),
+            ("currency", "txn_amount"),
+            ("currency", "order_value"),
+            ("txn_currency", "TransactionAmt"),
+            ("billing_currency", "billing_amount"),
         ] {
             let flow = flow_with(currency, amount, json!({}));
             assert_eq!(flow.currency_field(), Some(currency));
             assert_eq!(flow.money_fields().collect::<Vec<_>>(), [amount]);
+        }
+    }
+
+    #[test]
+    fn a_currency_finds_its_money_and_leaves_other_numbers_alone() {
+        for (decimals, expected) in [
+            ("betrag", "betrag"),
+            ("", "items score"),
+            ("amount tip_amount amount_refunded", "amount amount_refunded tip_amount"),
+            ("amount risk_value total_items amount_ratio", "amount"),
+            ("amount settlement_amount usd_amount", "amount"),
+            ("amount_sek", ""),
+        ] {
+            let mut fields = json!({
+                "currency": {"type": "symbol"},
+                "settlement_currency": {"type": "symbol"},
+                "items": {"type": "int"},
+                "score": {"type": "float"},
+            });
+            for name in decimals.split_whitespace() {
+                fields[name] = json!({"type": "decimal"});
+            }
+            let flow = json!({"flow": "shop", "fields": fields});
+            let flow: FlowDefinition = serde_json::from_value(flow).unwrap();
+
+            let mut found: Vec<&str> = flow.money_fields().collect();
+            found.sort_unstable();
+            assert_eq!(found.join(" "), expected, "{decimals}");
         }
     }
 
