@@ -16,6 +16,7 @@ mod excerpt;
 pub mod fault;
 pub mod flags;
 mod invisible;
+pub mod matching;
 pub mod model;
 pub mod name;
 pub mod name_suggestions;
