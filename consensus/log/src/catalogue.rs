@@ -15,7 +15,7 @@ mod snapshot;
 
 use std::sync::Arc;
 
-use verdict_config::definition::{TIME_RESET_NAME, TimeReset};
+use verdict_config::definition::{ListRows, TIME_RESET_NAME, TimeReset};
 use verdict_config::kinds::Reference;
 use verdict_config::{ObjectId, ObjectKind, ObjectName, OrderedMap, TimestampMs};
 
@@ -142,6 +142,8 @@ pub struct Catalogue {
     pub(crate) gaps: Vec<RevisionGap>,
     pub(crate) audit: Option<audit::Chain>,
     pub(crate) former_fields: FormerFields,
+    /// The rows that people have added to lists. Those of a deleted list stay as long as its history.
+    pub(crate) rows: OrderedMap<ObjectId, ListRows>,
 }
 
 impl Default for Catalogue {
@@ -167,6 +169,7 @@ impl Catalogue {
             gaps: Vec::new(),
             audit: None,
             former_fields: FormerFields::default(),
+            rows: OrderedMap::default(),
         }
     }
 

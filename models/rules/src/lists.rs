@@ -418,8 +418,8 @@ mod tests {
                 let hashed = CodeList::hashed_entry(&"0".repeat(32), text);
                 let value = if *is_hashed { &hashed } else { text };
                 let patch = match removes {
-                    true => ListPatch { remove: vec![value.clone()], add: Vec::new() },
-                    false => ListPatch { remove: Vec::new(), add: vec![entry(value, *expires)] },
+                    true => ListPatch { remove: vec![value.clone()], ..ListPatch::default() },
+                    false => ListPatch { add: vec![entry(value, *expires)], ..ListPatch::default() },
                 };
                 let Ok(delta) = patch.delta(&definition.entries) else { continue };
                 definition = definition.patched(&delta).0;

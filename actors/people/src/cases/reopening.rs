@@ -200,6 +200,6 @@ impl Removal<'_> {
         // An entry without a unit would merge into an earlier one with its value.
         add.sort_by_key(|entry| entry.listed_unit().is_some());
 
-        ListPatch { remove: own.into_iter().collect(), add }
+        ListPatch { remove: own.into_iter().collect(), add, ..ListPatch::default() }
     }
 }

@@ -8,9 +8,9 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use verdict_config::definition::{
-    ENTRIES_MAX, ListDefinition, ListPatch, Maintainer, Signature, TextUndo,
+    ENTRIES_MAX, ListDefinition, ListPatch, ListRows, Maintainer, Signature, TextUndo,
 };
-use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName, OrderedMap};
 
 use super::{Catalogue, Object};
 use crate::command::{INLINE_BYTES_MAX, STORED_BYTES_MAX};
@@ -61,6 +61,20 @@ impl ListSize {
 }
 
 impl Catalogue {
+    /// Returns the rows of all lists that people have changed.
+    #[must_use]
+    pub const fn list_rows(&self) -> &OrderedMap<ObjectId, ListRows> {
+        &self.rows
+    }
+
+    /// Returns the rows of a list, which are empty if nobody has changed it.
+    #[must_use]
+    pub fn rows_of(&self, list: &str) -> ListRows {
+        let name = ObjectName::new(ObjectKind::List, list).ok();
+        let rows = name.and_then(|name| self.rows.get(&ObjectId { kind: ObjectKind::List, name }));
+        rows.cloned().unwrap_or_default()
+    }
+
     /// Iterates over the names and sizes of all lists. It parses no list that is served.
     pub fn list_sizes(&self) -> impl Iterator<Item = (&str, ListSize)> {
         self.of_kind(ObjectKind::List).filter_map(|object| {

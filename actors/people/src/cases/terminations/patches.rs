@@ -24,7 +24,7 @@ pub(super) fn listing(
         entry.set_reviewer(&termination.by, termination.case);
         entry
     };
-    ListPatch { add: values.iter().map(to_entry).collect(), remove: Vec::new() }
+    ListPatch { add: values.iter().map(to_entry).collect(), ..ListPatch::default() }
 }
 
 /// Returns the patch that removes the entries of one unit. A patch removes by value, so it adds the
@@ -41,7 +41,7 @@ pub(super) fn lifting(entries: &ListEntries, flow: &str, unit_hash: &str) -> Lis
     // An entry without a unit would merge into an earlier one with its value.
     add.sort_by_key(|entry| entry.listed_unit().is_some());
 
-    ListPatch { remove: own.into_iter().collect(), add }
+    ListPatch { remove: own.into_iter().collect(), add, ..ListPatch::default() }
 }
 
 #[cfg(test)]

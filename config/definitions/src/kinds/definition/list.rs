@@ -5,6 +5,7 @@ mod facts;
 mod indexes;
 mod key;
 mod patch;
+mod rows;
 mod signature;
 mod splice;
 
@@ -18,6 +19,7 @@ pub use self::facts::Maintainer;
 pub use self::indexes::ListIndex;
 pub use self::key::ListKey;
 pub use self::patch::{ListDelta, ListPatch};
+pub use self::rows::{ChangedRow, ListRow, ListRows, ROWS_BYTES_MAX, RowChange, RowsDelta};
 pub use self::signature::{LISTED_UNIT, SIGNATURE_COLUMNS, Signature};
 pub use self::splice::TextUndo;
 use crate::fault::BoundedFaults;

@@ -20,7 +20,10 @@ pub struct ListPatch {
     /// The values whose entries are removed first. Each must be in the list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
-    /// The entries to append. One that is in the list keeps its place, and gets the new expiry.
+    /// The ids of single rows to remove.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remove_rows: Vec<u64>,
+    /// The entries to add.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<ListEntry>,
 }
@@ -80,6 +83,12 @@ impl ListPatch {
         crate::error_messages::parse_typed(text).map_err(|fault| vec![fault])
     }
 
+    /// Returns the number of its entries, values and ids.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.add.len() + self.remove.len() + self.remove_rows.len()
+    }
+
     /// Computes what the patch does to some entries.
     ///
     /// # Errors
@@ -92,7 +101,9 @@ impl ListPatch {
         let removed: BTreeSet<&str> = self.remove.iter().map(String::as_str).collect();
         let added = self.add.iter().map(|entry| entry.value.as_str());
         let present = entries.with_values(&added.chain(removed.iter().copied()).collect());
-        self.check(&present)?;
+        let listed: BTreeSet<&str> =
+            present.iter().map(|(_, entry)| entry.value.as_str()).collect();
+        self.check(|value| listed.contains(value))?;
         let mut delta = ListDelta::default();
         let mut places = BTreeMap::new();
         for (position, entry) in &present {
@@ -132,9 +143,9 @@ impl ListPatch {
         Ok(delta)
     }
 
-    fn check(&self, present: &[(usize, ListEntry)]) -> Result<(), Faults> {
+    pub(super) fn check(&self, is_listed: impl Fn(&str) -> bool) -> Result<(), Faults> {
         let mut faults = BoundedFaults::default();
-        let count = self.add.len() + self.remove.len();
+        let count = self.count();
         if count == 0 {
             let message = "a patch needs entries in `add` or values in `remove`";
             faults.push(Fault::new(Code::MissingKey, "add", message));
@@ -147,9 +158,8 @@ impl ListPatch {
             let path = format!("add[{position}].value");
             faults.push(Fault::new(Code::InvalidValue, path, "an entry needs a value"));
         }
-        let present: BTreeSet<&String> = present.iter().map(|(_, entry)| &entry.value).collect();
         for (position, value) in self.remove.iter().enumerate() {
-            if !present.contains(value) {
+            if !is_listed(value) {
                 let value = crate::csv::quote_excerpt(value);
                 let message = format!("{value} is not in the list: write it as the list has it");
                 let path = format!("remove[{position}]");

@@ -6,8 +6,8 @@
 use super::{ListDefinition, ListDelta, ListEntry, Maintainer};
 use crate::definition::is_cluster_author;
 
-const AUTHOR: &str = "author";
-const CASE: &str = "case";
+pub(super) const AUTHOR: &str = "author";
+pub(super) const CASE: &str = "case";
 /// The qualifier that names the unit whose value an entry is. So two units with one account have two entries.
 pub const LISTED_UNIT: &str = "listed_unit";
 /// The qualifiers that say where an entry came from, and not whom it means.
@@ -26,7 +26,7 @@ pub struct Signature<'a> {
 
 impl Signature<'_> {
     /// Returns the reason, unless it is the default of `admin list add`, which only repeats all values.
-    fn reason(self) -> Option<String> {
+    pub(super) fn reason(self) -> Option<String> {
         let is_default = self.why.starts_with("add ") && self.why.contains(" to list ");
         let reason: String = self.why.chars().take(REASON_CHARS_MAX).collect();
         (!is_default && !reason.trim().is_empty()).then(|| reason.trim().to_owned())
