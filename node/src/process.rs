@@ -183,6 +183,7 @@ async fn serve(
         routes: verdict_server::http::route_table(),
         runtime: runtime.clone(),
         http: settings.http.clone(),
+        memory_bytes: settings.node.memory_bytes,
         flags_strict: settings.flags.strict,
         client_certificates: list_client_certificates(&settings),
         keys,

@@ -294,8 +294,8 @@ fn faults_of(faults: Vec<verdict_api::Fault>) -> Vec<Fault> {
     faults.into_iter().map(convert).collect()
 }
 
-/// Maximum number of attempts while a node is busy.
-const ATTEMPTS_MAX: u32 = 20;
+/// Maximum number of attempts while a node is busy. Two minutes outlast the batches of other clients.
+const ATTEMPTS_MAX: u32 = 240;
 /// The pause between attempts.
 const RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
 
@@ -387,7 +387,7 @@ pub(crate) mod tests {
     #[test]
     fn batches_are_repeated_only_while_the_node_is_busy() {
         for (busy, status, expected) in
-            [(0, 200, 1), (2, 200, 3), (0, 422, 1), (99, 200, ATTEMPTS_MAX)]
+            [(0, 200, 1), (2, 200, 3), (0, 422, 1), (999, 200, ATTEMPTS_MAX)]
         {
             let mut sent = 0;
             let send = || {

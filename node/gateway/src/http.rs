@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request  -> request id -> proxy's headers -> small body -> preflight? -> key -> its rate
-//!          -> minimum revision -> permit -> timeout -> handler
+//!          -> minimum revision -> permit -> memory of a batch -> timeout -> handler
 //! response <- count <- CORS <- X-Verdict-Revision <- X-Request-Id <- problem or body
 //! ```
 //!
@@ -63,6 +63,7 @@ pub mod sessions;
 pub mod status;
 
 mod access;
+mod batches;
 mod broken_text;
 mod decision_trace;
 mod decisions;
@@ -82,6 +83,7 @@ pub use runtime_errors::problem_of;
 pub use services::{Services, SharedServices, WATCHERS_MAX, records};
 
 use access::RequestContext;
+use batches::BatchBudget;
 use body::await_within;
 use keys::{Caller, CatalogueKeys, KeyRing, LastKey};
 use limits::Limits;
@@ -125,6 +127,8 @@ pub struct GatewayOptions {
     pub runtime: Handle,
     /// Limits and allowed origins.
     pub http: HttpSettings,
+    /// The memory of the node, of which batches get a share; 0 if it is unknown.
+    pub memory_bytes: u64,
     /// The setting `flags.strict`.
     pub flags_strict: bool,
     /// The files of the client certificates, by name.
@@ -166,6 +170,7 @@ pub(crate) struct Peer {
 pub struct Gateway {
     services: Arc<Services>,
     limits: Limits,
+    batches: BatchBudget,
     metrics_readers: MetricsReaders,
     origins: Origins,
     routes: RouteTable,
@@ -214,7 +219,9 @@ impl Gateway {
             tasks,
         });
         let limits = Limits::new(&services.http, services.metrics.shed.clone());
-        Self { services, limits, metrics_readers, origins, routes }
+        let batches =
+            BatchBudget::new(&services.http, options.memory_bytes, services.metrics.shed.clone());
+        Self { services, limits, batches, metrics_readers, origins, routes }
     }
 
     /// Returns the served revision.
@@ -362,7 +369,13 @@ impl Gateway {
         consistency::wait_for_min_revision(&self.services, request.headers()).await?;
         consistency::ensure_linearizable(&self.services, request).await?;
         let needs_permit = caller.is_some() && !is_stream;
-        let _permit = needs_permit.then(|| self.limits.take_permit(route)).transpose()?;
+        let is_batch = route.is_some_and(|route| batches::is_batch(route, request));
+        let permit = needs_permit.then(|| self.limits.take_permit(route, is_batch)).transpose();
+        if is_batch && permit.is_err() {
+            let content = std::mem::take(request.body_mut());
+            Box::pin(body::drain(content, self.services.http.body_bytes_max)).await;
+        }
+        let _permit = permit?;
         let _running = InFlight::enter(&self.services.metrics.in_flight);
         self.run(found, caller, request).await
     }
@@ -393,6 +406,11 @@ impl Gateway {
         {
             return Err(problem_of(&error));
         }
+        let mut reservation = None;
+        if batches::has_items(endpoint.route, request) {
+            // The box keeps the future of one decision small.
+            reservation = Box::pin(self.batches.admit(endpoint.route, request)).await?;
+        }
         let context = RequestContext { caller, reader: Arc::clone(&endpoint.reader) };
         request.extensions_mut().insert(context);
         let deadline = self.deadline(endpoint.route);
@@ -405,7 +423,13 @@ impl Gateway {
         };
         let handler = AssertUnwindSafe(handling).catch_unwind();
         match await_within(deadline, handler).await {
-            Ok(Ok(response)) => response,
+            Ok(Ok(response)) => {
+                let mut response = response?;
+                if let Some(reservation) = reservation {
+                    batches::hold_until_sent(&mut response, reservation);
+                }
+                Ok(response)
+            }
             Ok(Err(_)) => {
                 self.services.metrics.panics.increment(1);
                 tracing::error!("a request ended with a fault of the program: report these lines");

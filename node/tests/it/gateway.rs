@@ -101,6 +101,7 @@ impl World {
             tasks: tokio_util::task::TaskTracker::new(),
             runtime: handle.clone(),
             http: settings.http.clone(),
+            memory_bytes: settings.node.memory_bytes,
             flags_strict: true,
             client_certificates: std::collections::BTreeMap::new(),
             keys: KeyRing::new(vec![

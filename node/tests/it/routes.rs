@@ -248,6 +248,27 @@ async fn an_overloaded_node_sends_retry_after() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_batch_takes_no_permit_of_single_decisions() {
+    let world = World::start(|settings| settings.http.requests_max = 1).await;
+    for path in ["/v1/decisions/payment:batch", "/v1/decisions/payment%3Abatch", "/v1/outcomes"] {
+        let (body, sender) = tokio::io::duplex(16);
+        let stalled = Request::post(path)
+            .header("x-api-key", "operator")
+            .body(Body::from_stream(tokio_util::io::ReaderStream::new(body)))
+            .unwrap();
+        let mut held = std::pin::pin!(world.send_request(stalled));
+        assert!(futures::poll!(&mut held).is_pending());
+
+        assert_eq!(world.post("/v1/decisions/payment", payment(1.0)).await.status, 200, "{path}");
+        let shed = world.post("/v1/decisions/payment:batch", json!({ "items": [] })).await;
+        assert_eq!((shed.status.as_u16(), shed.header("retry-after")), (429, Some("1")));
+
+        drop(sender);
+        held.await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unreached_revision_is_reported() {
     let world = World::start(|_| {}).await;
     let request = Request::get("/v1/objects/flow")

@@ -44,7 +44,7 @@ pub struct HttpSettings {
     /// Timeout of a request.
     pub request_timeout_ms: u64,
     /// Maximum number of concurrent requests. Further requests get status 429. Requests that need
-    /// the leader are counted apart, up to the same number.
+    /// the leader are counted apart, and so are batches, each up to the same number.
     pub requests_max: usize,
     /// Requests a second that this node accepts with one API key, unless the key has its own
     /// `requests_per_s`. Further requests get status 429. 0 means no limit.

@@ -23,7 +23,7 @@ use super::problem::{HandlerResult, Problem};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Bodies up to this size are read before the request is processed.
-const SMALL_BYTES_MAX: u64 = 16 * 1024;
+pub(super) const SMALL_BYTES_MAX: u64 = 16 * 1024;
 
 /// Waits until the small body of an HTTP/1 request has arrived, and puts it back into the request.
 ///
@@ -61,7 +61,11 @@ async fn collect<B: HttpBody<Data = Bytes> + Unpin>(mut body: B) -> Result<Bytes
     Ok(frames.concat().into())
 }
 
-fn ended_early() -> Problem {
+pub(super) fn too_large(bytes_max: usize) -> Problem {
+    Problem::new(Code::BodyTooLarge, format!("The body may have at most {bytes_max} bytes."))
+}
+
+pub(super) fn ended_early() -> Problem {
     Problem::new(Code::RequestInvalid, "The body ended before it was complete.")
 }
 
@@ -76,19 +80,16 @@ pub async fn read(headers: &HeaderMap, body: Body, bytes_max: usize) -> HandlerR
         let detail = format!("The body is compressed with {compression}; send it uncompressed.");
         return Err(Problem::new(Code::MediaTypeUnsupported, detail));
     }
-    let too_large = || {
-        Problem::new(Code::BodyTooLarge, format!("The body may have at most {bytes_max} bytes."))
-    };
     if announced(headers).is_some_and(|length| length > bytes_max as u64) {
         drain(body, bytes_max).await;
-        return Err(too_large());
+        return Err(too_large(bytes_max));
     }
     let mut body = body;
     match collect(Limited::new(&mut body, bytes_max)).await {
         Ok(bytes) => Ok(bytes),
         Err(error) if error.is::<LengthLimitError>() => {
             drain(body, bytes_max).await;
-            Err(too_large())
+            Err(too_large(bytes_max))
         }
         Err(_) => Err(ended_early()),
     }
@@ -105,12 +106,9 @@ pub async fn stream(
     bytes_max: usize,
     to: tokio::sync::mpsc::Sender<Bytes>,
 ) -> HandlerResult<()> {
-    let too_large = || {
-        Problem::new(Code::BodyTooLarge, format!("The body may have at most {bytes_max} bytes."))
-    };
     if announced(headers).is_some_and(|length| length > bytes_max as u64) {
         drain(body, bytes_max).await;
-        return Err(too_large());
+        return Err(too_large(bytes_max));
     }
     let mut body = body;
     let mut limited = Limited::new(&mut body, bytes_max);
@@ -125,7 +123,7 @@ pub async fn stream(
             }
             Err(error) if error.is::<LengthLimitError>() => {
                 drain(body, bytes_max).await;
-                return Err(too_large());
+                return Err(too_large(bytes_max));
             }
             Err(_) => return Err(ended_early()),
         }
@@ -157,7 +155,7 @@ fn announced(headers: &HeaderMap) -> Option<u64> {
 
 /// Reads the rest of a body for a limited time. A client that is still sending when the connection
 /// closes would see a reset instead of the response.
-async fn drain(body: Body, bytes_max: usize) {
+pub(super) async fn drain(body: Body, bytes_max: usize) {
     let mut rest = Limited::new(body, bytes_max.saturating_mul(4));
     let read = async { while let Some(Ok(_)) = rest.frame().await {} };
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, read).await;

@@ -139,7 +139,10 @@ async fn decide_batch(
     options.timing.has_pending_outcomes = parameters.outcomes_pending == Some(true);
 
     let (parts, content) = request.into_parts();
-    let lines = is_lines(&parts.headers)?;
+    let lines = has_lines(&parts.headers);
+    if !lines {
+        body::require_json(&parts.headers)?;
+    }
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let most = services.http.batch_items_max;
     let items = if lines { parse_lines(&bytes, most) } else { parse_batch(&bytes, most) };
@@ -203,11 +206,12 @@ fn as_lines(items: Vec<BatchItem>) -> Body {
     Body::from_stream(futures::stream::iter(lines))
 }
 
-fn is_lines(headers: &HeaderMap) -> HandlerResult<bool> {
-    match body::media_type(headers).as_deref() {
-        Some("application/x-ndjson" | "application/ndjson" | "application/jsonl") => Ok(true),
-        _ => body::require_json(headers).map(|()| false),
-    }
+/// Returns whether a body is declared as NDJSON.
+pub(super) fn has_lines(headers: &HeaderMap) -> bool {
+    matches!(
+        body::media_type(headers).as_deref(),
+        Some("application/x-ndjson" | "application/ndjson" | "application/jsonl")
+    )
 }
 
 fn problem_json(problem: &Problem) -> Vec<u8> {

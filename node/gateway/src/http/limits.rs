@@ -25,6 +25,8 @@ pub(super) struct Limits {
     permits: Semaphore,
     /// Writes may wait for the leader for seconds, and must not take the permits of decisions.
     write_permits: Semaphore,
+    /// Nor must batches, whose uploads can stall.
+    batch_permits: Semaphore,
     key_requests_per_s: u32,
     /// For each key, the time until which it has used up its rate.
     used_until: Mutex<HashMap<KeyDigest, Instant>>,
@@ -39,6 +41,7 @@ impl Limits {
             requests_max: http.requests_max,
             permits: Semaphore::new(http.requests_max),
             write_permits: Semaphore::new(http.requests_max),
+            batch_permits: Semaphore::new(http.requests_max),
             key_requests_per_s: http.key_requests_per_s,
             used_until: Mutex::default(),
             shed,
@@ -47,10 +50,17 @@ impl Limits {
     }
 
     /// Takes the permit that a request holds while it runs.
-    pub(super) fn take_permit(&self, route: Option<&Route>) -> HandlerResult<SemaphorePermit<'_>> {
-        let (permits, what) = match route.is_some_and(is_write) {
-            true => (&self.write_permits, "writes"),
-            false => (&self.permits, "requests"),
+    pub(super) fn take_permit(
+        &self,
+        route: Option<&Route>,
+        is_batch: bool,
+    ) -> HandlerResult<SemaphorePermit<'_>> {
+        let (permits, what) = if is_batch {
+            (&self.batch_permits, "batches")
+        } else if route.is_some_and(is_write) {
+            (&self.write_permits, "writes")
+        } else {
+            (&self.permits, "requests")
         };
         permits.try_acquire().map_err(|_| {
             self.shed.increment(1);
