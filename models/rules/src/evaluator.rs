@@ -203,8 +203,9 @@ impl<'a, 's> Evaluator<'a, 's> {
             AtomKind::ListedText { list, text } => {
                 let text = self.text(text)?;
                 self.charge(cost::LOOKUP + cost::text(text.len() as u64));
+                let subject = self.resources.subject(*list);
                 let list = self.resources.code_lists.get(*list as usize);
-                Ok(list.is_some_and(|(_, codes)| codes.contains(&text, self.as_of)))
+                Ok(list.is_some_and(|(_, codes)| codes.matches(&text, subject, self.as_of)))
             }
         }
     }
@@ -237,7 +238,7 @@ impl<'a, 's> Evaluator<'a, 's> {
 
         texts(value).iter().map(AsRef::as_ref).find(|text| {
             self.charge(cost::LOOKUP + cost::text(text.len() as u64));
-            codes.contains(text, self.as_of)
+            codes.matches(text, self.resources.subject(list), self.as_of)
         })
     }
 

@@ -209,8 +209,9 @@ impl Dimension {
             evaluator
                 .charge(codes.lists.len() as u64 * (cost::LOOKUP + cost::text(text.len() as u64)));
             let hits = codes.lists.iter().copied().filter(|list| {
+                let subject = resources.subject(*list);
                 let list = resources.code_lists.get(*list as usize);
-                list.is_some_and(|(_, codes)| codes.contains(text, as_of))
+                list.is_some_and(|(_, codes)| codes.matches(text, subject, as_of))
             });
             codes.keys.apply_positions(hits, alive, lacking);
         }

@@ -5,9 +5,13 @@
 //! inner white space is one space. (Version 2 of evaluation keeps inner white space, and version 1
 //! only trims and converts to lower case, character by character.) Hyphens, marks and widths count.
 //!
+//! From version 6 on, addresses and numbers match in every spelling, and an entry can be a network, a
+//! BIN range or a domain: see [`verdict_config::matching`].
+//!
 //! Keyword lists find texts inside other texts, and name lists find names with several spellings;
 //! both have their own matchers.
 
+mod matching;
 mod passages;
 mod table;
 mod vocabulary;
@@ -16,9 +20,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use verdict_config::cell::without_point_zero;
 use verdict_config::definition::{
     ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex, ListKey,
 };
+use verdict_config::matching::{Patterns, Subject};
 use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
@@ -41,6 +47,9 @@ pub struct CodeList {
     /// The keys of the entries that are hashes of texts, each with the number of its entries.
     hash_keys: BTreeMap<Box<str>, usize>,
     list_key: ListKey,
+    patterns: Patterns,
+    /// The number of networks and prefixes that ranges have added to the entries.
+    range_keys: usize,
     form: Option<NormalForm>,
     evaluation: EvaluationVersion,
 }
@@ -87,10 +96,19 @@ impl CodeList {
     ) -> Result<Self, Faults> {
         let mut faults = check_size(definition, ENTRIES_MAX);
         let entries = Table::with_capacity(definition.entries.len());
-        let mut list = Self { entries, hash_keys: BTreeMap::new(), list_key, form, evaluation };
+        let mut list = Self {
+            entries,
+            hash_keys: BTreeMap::new(),
+            list_key,
+            patterns: Patterns::default(),
+            range_keys: 0,
+            form,
+            evaluation,
+        };
         for (position, entry) in definition.entries.iter().enumerate().take(ENTRIES_MAX) {
             faults.extend(list.add(&entry, position).err());
         }
+        list.entries.spread();
         list.entries.sort();
         if list.has_too_many_keys() {
             let message =
@@ -106,7 +124,9 @@ impl CodeList {
 
     fn normalise<'v>(&self, value: &'v str) -> Cow<'v, str> {
         let form = self.form.filter(|_| ListEntry::hash_key(value).is_none());
-        let normal = form.map(|form| form.apply(value)).filter(|normal| !normal.is_empty());
+        // A form would keep the zero of `4711.0` as one more digit.
+        let whole = if self.has_patterns() { without_point_zero(value.trim()) } else { value };
+        let normal = form.map(|form| form.apply(whole)).filter(|normal| !normal.is_empty());
         normal.map_or(Cow::Borrowed(value), Cow::Owned)
     }
 
@@ -116,7 +136,7 @@ impl CodeList {
         let folded = fold(&value, self.evaluation);
         // An entry of invisible characters matches nothing.
         if !folded.is_empty() {
-            self.entries.push(&folded, expires_ms(entry));
+            self.push_keys(&folded, expires_ms(entry), position)?;
         }
         if let Some(key) = ListEntry::hash_key(&folded)
             && self.evaluation >= EvaluationVersion::V3
@@ -134,7 +154,7 @@ impl CodeList {
             *count -= 1;
         }
         self.hash_keys.retain(|_, count| *count > 0);
-        self.entries.remove(&folded, expires_ms(entry))
+        self.remove_keys(&folded, expires_ms(entry))
     }
 
     /// Returns the value of the entry with a key id that matches a text in every spelling, or `None` if
@@ -160,15 +180,23 @@ impl CodeList {
         wrong.first().map(|first| (*first, wrong.len()))
     }
 
-    /// Checks whether a text is an entry that has not expired at `as_of`. Does not allocate for
-    /// ASCII texts of at most 64 bytes with single spaces, unless they have other spellings.
+    /// Checks a text that is no BIN, as [`Self::matches`].
     #[must_use]
     pub fn contains(&self, text: &str, as_of: TimestampMs) -> bool {
+        self.matches(text, Subject::Other, as_of)
+    }
+
+    /// Checks whether a text matches an entry that has not expired at `as_of`. Does not allocate for
+    /// ASCII texts of at most 64 bytes with single spaces, unless they have other spellings or can
+    /// lie in a network or a range.
+    #[must_use]
+    pub fn matches(&self, text: &str, subject: Subject, as_of: TimestampMs) -> bool {
         let has_other_spelling = |form: NormalForm| {
             self.evaluation >= EvaluationVersion::V5
                 && form.other_spellings(text).iter().any(|other| self.has_entry(other, as_of))
         };
         self.has_entry(text, as_of)
+            || self.has_pattern(text, subject, as_of)
             || self.form.map_or_else(|| self.has_party_named(text, as_of), has_other_spelling)
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use verdict_config::definition::ListDefinition;
+use verdict_config::matching::Subject;
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX};
 use verdict_config::{Fault, Faults, Field, FieldType};
 
@@ -52,6 +53,8 @@ pub(crate) struct Resources {
     pub(crate) keyword_lists: Vec<Arc<str>>,
     pub(crate) scans: Vec<Scan>,
     pub(crate) code_lists: Vec<(Arc<str>, Arc<CodeList>)>,
+    /// What each of the code lists is compared with.
+    subjects: Vec<Subject>,
     pub(crate) vocabularies: Vec<(Arc<str>, Arc<Vocabulary>)>,
     pub(crate) name_lists: Vec<(Arc<str>, NameList)>,
     pub(crate) name_calls: Vec<NameCall>,
@@ -59,6 +62,11 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
+    /// Returns what a code list is compared with.
+    pub(crate) fn subject(&self, list: u32) -> Subject {
+        self.subjects.get(list as usize).copied().unwrap_or_default()
+    }
+
     /// Returns the list and the field of each call of `listed`.
     pub(crate) fn listed_fields(&self) -> impl Iterator<Item = (&str, Slot)> {
         self.atoms.iter().filter_map(|atom| {
@@ -200,8 +208,10 @@ impl<'e> ResourcesBuilder<'e> {
     /// Returns the position of a code list: outer `None` if it does not exist, inner `None` if it
     /// has faults.
     pub(crate) fn code_list(&mut self, name: &str, field: Option<u32>) -> Option<Option<u32>> {
-        let form = field.and_then(|slot| self.environment.schema.field(slot)?.1.normalise);
-        let key = format!("{name} {form:?}");
+        let field = field.and_then(|slot| self.environment.schema.field(slot));
+        let form = field.and_then(|(_, field)| field.normalise);
+        let subject = Subject::from_names(&[field.map_or("", |(name, _)| name), name]);
+        let key = format!("{name} {form:?} {subject:?}");
         if let Some(known) = self.code_lists.get(&key) {
             return Some(*known);
         }
@@ -211,6 +221,7 @@ impl<'e> ResourcesBuilder<'e> {
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
             self.built.code_lists.push((name.into(), list));
+            self.built.subjects.push(subject);
             position(self.built.code_lists.len() - 1)
         });
         self.code_lists.insert(key, id);

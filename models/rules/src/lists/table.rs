@@ -94,6 +94,20 @@ impl Table {
         self.0.iter().flat_map(|shard| shard.slots.iter().map(|slot| shard.text(slot)))
     }
 
+    /// Moves the texts into more shards if the table is crowded. [`Self::sort`] must follow.
+    pub fn spread(&mut self) {
+        if !self.is_crowded() {
+            return;
+        }
+        let mut wider = Self::with_capacity(self.texts().count());
+        for shard in &self.0 {
+            for slot in &shard.slots {
+                wider.push(shard.text(slot), slot.expires_ms.0);
+            }
+        }
+        *self = wider;
+    }
+
     /// Returns whether the table has grown so much that it needs more shards.
     pub fn is_crowded(&self) -> bool {
         let entries: usize = self.0.iter().map(|shard| shard.slots.len()).sum();
