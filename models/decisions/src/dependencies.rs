@@ -73,6 +73,8 @@ pub struct ModelInterface {
     pub definitions: IndexMap<String, String>,
     /// The times of the first and the last row of the history from which it learnt.
     pub training_period: Option<[verdict_config::TimestampMs; 2]>,
+    /// The metrics of its manifest, with those on the rows that its training held out.
+    pub metrics: IndexMap<String, f64>,
     /// The lowest and the highest number that it has learnt, by the position of the column.
     pub ranges: Vec<(usize, [f64; 2])>,
     /// The positions of the columns that had a value in every row of its training.
@@ -106,6 +108,7 @@ impl ModelInterface {
             ood_threshold: manifest.ood_threshold,
             definitions: manifest.definitions.clone(),
             training_period: manifest.training_period,
+            metrics: manifest.metrics.clone(),
             ranges: manifest.columns.iter().enumerate().filter_map(range).collect(),
             complete_columns: (0..manifest.columns.len()).filter(is_complete).collect(),
         }

@@ -8,6 +8,7 @@ mod curve;
 mod declines;
 mod impact;
 mod impact_tables;
+mod learnt;
 mod notes;
 mod options;
 mod page;
@@ -93,7 +94,7 @@ pub struct Compared {
     pub base: Option<Decided>,
     /// The outcome that the draft's is compared with; `None` if the base has not decided.
     pub base_outcome: Option<Outcome>,
-    /// The money of a case of the period.
+    /// The money of a case that the report measures.
     pub amount: Option<f64>,
 }
 
@@ -108,7 +109,7 @@ pub struct Backtest {
     base: Option<Side>,
     plan: Plan,
     totals: Totals,
-    /// The models of the draft, and the cases from their periods of training.
+    /// The models of both sides, and the cases from their periods of training.
     models: Vec<Arc<ModelInterface>>,
     trained_on: u64,
 }
@@ -135,7 +136,7 @@ impl Backtest {
         let flows = std::iter::once(&draft).chain(&base).map(|timeline| &**timeline.flow());
         let plan = Plan::new(options, &flows.collect::<Vec<_>>())?;
         let totals = Totals::new(&plan);
-        let models = draft.models();
+        let models = std::iter::once(&draft).chain(&base).flat_map(Timeline::models).collect();
         Ok(Self {
             models,
             trained_on: 0,
@@ -197,7 +198,11 @@ impl Backtest {
             None => case.past_outcome().or(Some(Outcome::Approve)),
         };
         let mut compared = Compared { draft, base, base_outcome, amount: None };
-        if case.is_selected {
+
+        let is_learnt = case.is_selected && self.has_learnt(case.past.as_of);
+        self.trained_on += u64::from(is_learnt);
+        // A replay of the learning loop measures from the start that its user chose.
+        if case.is_selected && (!is_learnt || self.draft.is_served) {
             let sessions: Vec<&Session> = draft_session.iter().chain(&base_session).collect();
             let code = self.plan.currency_of(&sessions);
             let amount = self.plan.amount_of(&sessions);
@@ -213,9 +218,6 @@ impl Backtest {
     }
 
     fn measure(&mut self, case: &Case<'_>, compared: &Compared, sessions: &[&Session]) {
-        let mut periods = self.models.iter().filter_map(|model| model.training_period);
-        self.trained_on +=
-            u64::from(periods.any(|[first, last]| (first..=last).contains(&case.past.as_of)));
         let seen = Observation {
             fate: case.facts.fate(),
             amount: compared.amount.unwrap_or(0.0),
@@ -273,6 +275,7 @@ impl Backtest {
             period: totals.period,
             decisions: all.count,
             trained_on: self.trained_on,
+            held_out: self.held_out_results(all.count),
             changed: totals.sum(|from, to| from != to).count,
             changes: totals.changes(),
             total: all,
@@ -300,7 +303,7 @@ impl Backtest {
         impact.warnings.extend(notes::label_warnings(all));
         impact.warnings.extend(notes::let_in_warnings(&report.let_in));
         impact.warnings.extend(notes::list_warnings(&self.draft));
-        report.notes.extend(self.training_note(all.count));
+        report.notes.extend(self.training_notes(&report));
         report.notes.extend(impact.warnings.iter().cloned());
         report.notes.extend(self.notes(&report));
         report.impact = Some(Box::new(impact));
@@ -308,23 +311,5 @@ impl Backtest {
             report.remove_sums();
         }
         report
-    }
-
-    fn training_note(&self, decisions: u64) -> Option<String> {
-        let periods = self.models.iter().filter_map(|model| model.training_period);
-        let Some(last) = periods.map(|[_, last]| last).max() else {
-            let model = self.models.iter().find(|model| !model.definitions.is_empty())?;
-            return Some(format!(
-                "The model {} does not say on which period it was trained. On that period the figures are too good.",
-                model.name
-            ));
-        };
-        let count =
-            format!("The model was trained on {} of these {decisions} decisions", self.trained_on);
-        let next = verdict_config::TimestampMs(last.0.saturating_add(1_000));
-        Some(match self.trained_on {
-            0 => format!("{count}."),
-            _ => format!("{count}, so the figures are too good: add --since {next}."),
-        })
     }
 }

@@ -56,7 +56,8 @@ fn timeline(rules: Json, more: Json) -> Timeline {
         columns: vec![ModelColumn { name: "amount".into(), kind: ColumnKind::Number }],
         ood_threshold: None,
         definitions: Default::default(),
-        training_period: None,
+        training_period: Some([payment(-100, 0).as_of, payment(-50, 0).as_of]),
+        metrics: from_value(json!({"n": 40, "auc": 0.75, "options.depth": 4})).unwrap(),
         ranges: Vec::new(),
         complete_columns: Vec::new(),
     };
@@ -188,6 +189,27 @@ fn a_stricter_draft_has_its_changes_errors_money_rules_and_reviews() {
     assert_eq!((example.to, example.rules_after.len()), (Disposition::Decline, 2));
     assert!(has_note(&report, "1 of 7 decisions are undisputed"), "{:?}", report.notes);
     assert_eq!(from_value::<BacktestReport>(document).unwrap(), report);
+}
+
+#[test]
+fn learnt_rows_only_warm_the_windows() {
+    let more = json!({
+        "models": {"risk": {"model": "m", "points_per_logit": 100}},
+        "windows": {"tries": {"of": "count", "over": "30d", "key": "card"}},
+    });
+    let rule = json!({"id": "fourth", "when": "windows.tries == 3", "then": {"outcome": "block"}});
+    let backtest = || start(timeline(json!([rule]), more.clone()), None, json!({}));
+    let rows = [(-100, 1, FRAUD), (-60, 1, FRAUD), (-50, 1, GOOD), (-49, 1, FRAUD)];
+
+    let report = run(backtest(), &rows);
+    assert_eq!((report.decisions, report.trained_on, report.total.positives), (1, 3, 1));
+    assert_eq!(report.draft.rules[0].tally.count, 1);
+    assert!(report.held_out.is_empty());
+
+    let report = run(backtest(), &rows[..3]);
+    assert_eq!((report.decisions, report.trained_on), (0, 3));
+    assert_eq!(json!(report.held_out), json!({"m": {"n": 40.0, "auc": 0.75}}));
+    assert!(has_note(&report, "on 40 held-out rows: auc 0.750."), "{:?}", report.notes);
 }
 
 #[test]

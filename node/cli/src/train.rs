@@ -449,8 +449,9 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
         }
     }
     if let Some([_, last]) = manifest.training_period {
-        let next = TimestampMs(last.0.saturating_add(1_000));
-        output.print(format!("A backtest needs later rows: give it --since {next}."));
+        output.print(format!(
+            "A backtest measures only the rows after {last}, which the model has not learnt."
+        ));
     }
 
     if let Some(Learning { file, notes }) = learning {

@@ -140,6 +140,7 @@ impl World {
             ood_threshold: Some(2.0),
             definitions: Default::default(),
             training_period: None,
+            metrics: Default::default(),
             ranges: Vec::new(),
             complete_columns: Vec::new(),
         };
@@ -160,6 +161,7 @@ impl World {
             ood_threshold: None,
             definitions: Default::default(),
             training_period: None,
+            metrics: Default::default(),
             ranges: Vec::new(),
             complete_columns: Vec::new(),
         };

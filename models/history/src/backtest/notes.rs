@@ -61,6 +61,9 @@ pub(super) fn list_warnings(draft: &Side) -> impl Iterator<Item = String> {
 
 impl Backtest {
     pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
+        if !report.held_out.is_empty() {
+            return Vec::new();
+        }
         if report.decisions == 0 {
             return vec!["The period has no decisions.".to_owned()];
         }

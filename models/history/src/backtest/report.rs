@@ -21,11 +21,14 @@ pub struct BacktestReport {
     pub proof: Option<ReplayProof>,
     /// The times of the first and the last decision.
     pub period: Option<[TimestampMs; 2]>,
-    /// The number of decisions.
+    /// The number of measured decisions.
     pub decisions: u64,
-    /// Those of them from the period on which a model of the draft was trained.
+    /// The decisions that a model of the draft or the base has learnt. They only warm the windows.
     #[serde(default)]
     pub trained_on: u64,
+    /// If the models have learnt all decisions: each model's stored metrics on its held-out rows.
+    #[serde(default)]
+    pub held_out: BTreeMap<String, BTreeMap<String, f64>>,
     /// The number of decisions whose outcomes differ between the base and the draft.
     pub changed: u64,
     /// These decisions by their outcomes, the most frequent first.

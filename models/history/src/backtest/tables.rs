@@ -106,6 +106,13 @@ impl BacktestReport {
     /// Returns what was compared, and how much changed.
     #[must_use]
     pub fn summary_text(&self) -> String {
+        if !self.held_out.is_empty() {
+            return format!(
+                "A model of {} has learnt all {} decisions, so they prove nothing. The notes have \
+                 its stored result on held-out rows.",
+                self.flow, self.trained_on
+            );
+        }
         let period = self.period.map(|[first, last]| format!(" from {first} to {last}"));
         let base = match self.base_kind {
             BaseKind::Catalogue => "the base catalogue",
