@@ -87,9 +87,19 @@ fn refuse_elsewhere(
     Ok(())
 }
 
-fn refuse_over_limit(admissions: &[Admission]) -> Result<(), ClusterError> {
+/// Returns for each outcome whether a label reads it.
+fn mark_labels(runtime: &Handle, outcomes: &[NewOutcomeInput]) -> Vec<bool> {
+    let state = runtime.serving();
+    let labels = state.experiments.labels.values();
+    let names: BTreeSet<&str> = labels.flat_map(|label| label.outcome_names()).collect();
+    outcomes.iter().map(|outcome| names.contains(outcome.metric.as_str())).collect()
+}
+
+fn refuse_over_limit(admissions: &[Admission], is_label: &[bool]) -> Result<(), ClusterError> {
     let fault = |(position, admission): (usize, &Admission)| {
         let (code, message) = match admission {
+            // Labels read the journal, so a busy shop's chargeback needs no room in its row.
+            Admission::UnitFull if is_label.get(position) == Some(&true) => return None,
             Admission::UnitFull => (Code::UnitFull, "the unit's row takes no more outcomes"),
             Admission::RowsFull => (Code::RowsFull, "a holder of the unit takes no more rows"),
             Admission::New | Admission::Repeated | Admission::Conflict => return None,
@@ -173,6 +183,7 @@ impl Records {
         };
         let belongs_here: Vec<bool> = outcomes.iter().map(belongs_here).collect();
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
+        let is_label = mark_labels(runtime, &outcomes);
         let prepared = runtime.outcomes().prepare_outcomes(outcomes, found.units).await?;
         let mut groups: Vec<Vec<Event>> = prepared.iter().map(|one| one.events.clone()).collect();
         // The exposures may not be delivered yet, and they give their units priority.
@@ -180,7 +191,7 @@ impl Records {
         let admissions =
             self.experiments.check_events(runtime, &found.homes, &groups).await?.split_off(1);
         if may_refuse {
-            refuse_over_limit(&admissions)?;
+            refuse_over_limit(&admissions, &is_label)?;
         }
         let mut receipts = receipts_of(ids, &admissions, ReceiptState::Recorded);
         let is_recorded = |(position, _): &(usize, _)| match admissions[*position] {
@@ -200,7 +211,7 @@ impl Records {
         clear_conflicts(&mut groups[1..], &receipts);
         let stored = self.experiments.replicate_events(runtime, &found.homes, &groups).await?;
         if may_refuse {
-            refuse_over_limit(&stored[1..])?;
+            refuse_over_limit(&stored[1..], &is_label)?;
         }
         Ok(receipts)
     }
@@ -230,7 +241,8 @@ impl Records {
         let mut groups: Vec<Vec<Event>> = outcomes.iter().map(events).collect();
         clear_conflicts(&mut groups, &checked);
         let admissions = self.experiments.check_events(runtime, &found.homes, &groups).await?;
-        refuse_over_limit(&admissions)?;
+        let is_label = mark_labels(runtime, &outcomes);
+        refuse_over_limit(&admissions, &is_label)?;
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
         let mut receipts = receipts_of(ids, &admissions, ReceiptState::Pending);
         let mut waiting = Vec::new();
@@ -248,9 +260,8 @@ impl Records {
             self.store_for(vec![node_id], entries).await?;
         }
         clear_conflicts(&mut groups, &receipts);
-        refuse_over_limit(
-            &self.experiments.replicate_events(runtime, &found.homes, &groups).await?,
-        )?;
+        let stored = self.experiments.replicate_events(runtime, &found.homes, &groups).await?;
+        refuse_over_limit(&stored, &is_label)?;
         Ok((receipts, waiting))
     }
 }

@@ -167,7 +167,7 @@ fn cases_have_pages_and_a_test_reaches_every_target() {
 }
 
 #[test]
-fn a_full_row_of_an_experiment_stops_no_later_label() {
+fn a_full_row_of_an_experiment_stops_no_label() {
     let team = Team::new(&["eu"], "[experiments]\nunit_events_max = 1", json!({}));
     let mut experiment = draft("e");
     experiment["metrics"] = json!(["frauds"]);
@@ -176,14 +176,20 @@ fn a_full_row_of_an_experiment_stops_no_later_label() {
     verb(&team.cluster, "e", "start");
     let full = team.pay(0, "full", 9_000)["decision_id"].clone();
     let later = team.pay(0, "later", 500)["decision_id"].clone();
-    let filling = json!({ "id": "c", "decision_id": full, "metric": "chargeback", "value": true });
-    team.ok("decider", "POST /v1/outcomes", &json!({ "outcomes": [filling] }));
+    let again = team.pay(0, "full", 5)["decision_id"].clone();
+    let charge_back = |id: &str, decision: &Json| {
+        let outcome =
+            json!({ "id": id, "decision_id": decision, "metric": "chargeback", "value": true });
+        team.ok("decider", "POST /v1/outcomes", &json!({ "outcomes": [outcome] }))
+    };
+    charge_back("c", &full);
     team.wait_for_open(2);
     resolve_next(&team);
     resolve_next(&team);
 
     let labelled = || team.get("viewer", "/v1/decisions?flow=pay&label=positive").to_string();
     eventually(labelled, |found| found.contains(later.as_str().unwrap()));
-    let alerts = || team.get("viewer", "/v1/alerts").to_string();
-    eventually(alerts, |all| all.contains("resolutions_refused") && all.contains("VD0409"));
+
+    assert_eq!(charge_back("d", &again)["outcomes"][0]["state"], "recorded");
+    eventually(labelled, |found| found.contains(again.as_str().unwrap()));
 }
