@@ -219,6 +219,10 @@ impl<'a> Filter<'a> {
             Ok(found.map(|(_, offset)| *offset).collect())
         };
         let flows = columns.names.iter().map(String::as_str).filter(|name| !Tag::is_tag(name));
+        // A unit's view also asks for exposures, which most segments lack.
+        if !flows.clone().any(|flow| self.wants_flow(flow)) {
+            return Ok(columns.rows.len());
+        }
         Ok(self.scan_rows(columns, self.candidates(flows, &offsets_of)?.as_ref(), visit))
     }
 
@@ -237,11 +241,15 @@ impl<'a> Filter<'a> {
             }
         }
         for group in &self.terms {
-            let mut offsets = BTreeSet::<u32>::new();
+            let mut offsets = Vec::new();
             for &term in group {
                 offsets.extend(offsets_of(term)?);
             }
-            found = Some(found.map_or_else(|| offsets.clone(), |found| &found & &offsets));
+            if let Some(found) = &found {
+                offsets.retain(|offset| found.contains(offset));
+            }
+            // A busy unit has most rows of a segment, and a set is built much faster at once.
+            found = Some(BTreeSet::from_iter(offsets));
         }
         let Some(offsets) = found else { return Ok(None) };
         let mut erased = BTreeMap::new();
