@@ -26,7 +26,39 @@ use crate::json::cell_text;
 /// Number of cells after which a row group is written. It bounds the memory.
 const GROUP_CELLS: usize = 500_000;
 
-/// Writes each row as a JSON object. `limit` bounds the unpacked size of the columns.
+/// Returns the size of a value without its name. A value without a text counts as one byte.
+fn value_bytes(field: &Field) -> u64 {
+    let content = match field {
+        Field::Str(text) => text.len() as u64,
+        Field::Bytes(bytes) => bytes.len() as u64,
+        Field::Group(row) => row.get_column_iter().map(|(_, field)| value_bytes(field)).sum(),
+        Field::ListInternal(list) => list.elements().iter().map(value_bytes).sum(),
+        Field::MapInternal(map) => {
+            map.entries().iter().map(|(key, field)| value_bytes(key) + value_bytes(field)).sum()
+        }
+        _ => 0,
+    };
+    content.max(1)
+}
+
+/// Returns the cells of each row, and fails once their values exceed `limit`. The sizes that a file
+/// states count a value in a dictionary once, however many rows repeat it.
+fn read_rows(
+    reader: &SerializedFileReader<File>,
+    limit: u64,
+) -> io::Result<impl Iterator<Item = io::Result<Vec<(String, Field)>>>> {
+    let mut bytes = 0_u64;
+    Ok(reader.get_row_iter(None)?.map(move |row| -> io::Result<Vec<(String, Field)>> {
+        let cells = row?.into_columns();
+        bytes += cells.iter().map(|(_, field)| value_bytes(field)).sum::<u64>();
+        if bytes > limit {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        Ok(cells)
+    }))
+}
+
+/// Writes each row as a JSON object. `limit` bounds the unpacked size of the values.
 pub fn to_json_lines(
     file: File,
     limit: u64,
@@ -40,7 +72,7 @@ pub fn to_json_lines(
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         let columns = reader.metadata().file_metadata().schema().get_fields().to_vec();
-        let binary = find_binary_columns(&reader)?;
+        let binary = find_binary_columns(&reader, limit)?;
         for column in &columns {
             let name = column.name();
             let is_uuid = column.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid);
@@ -52,13 +84,12 @@ pub fn to_json_lines(
             }
         }
 
-        for row in reader.get_row_iter(None)? {
-            let cells =
-                row?.into_columns().into_iter().zip(&columns).map(|((name, field), column)| {
-                    let logical = column.get_basic_info().logical_type_ref();
-                    let cell = to_json(&field, logical, binary.contains(&name));
-                    (name, cell)
-                });
+        for row in read_rows(&reader, limit)? {
+            let cells = row?.into_iter().zip(&columns).map(|((name, field), column)| {
+                let logical = column.get_basic_info().logical_type_ref();
+                let cell = to_json(&field, logical, binary.contains(&name));
+                (name, cell)
+            });
             writeln!(to, "{}", Json::Object(cells.collect()))?;
         }
         Ok(())
@@ -70,7 +101,10 @@ pub fn to_json_lines(
 }
 
 /// Returns the columns with bytes that are no text. Older writers do not mark their texts as such.
-fn find_binary_columns(reader: &SerializedFileReader<File>) -> io::Result<BTreeSet<String>> {
+fn find_binary_columns(
+    reader: &SerializedFileReader<File>,
+    limit: u64,
+) -> io::Result<BTreeSet<String>> {
     let mut binary = BTreeSet::new();
     let has_bytes = reader.metadata().file_metadata().schema_descr().columns().iter().any(|leaf| {
         matches!(leaf.physical_type(), Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY)
@@ -78,8 +112,8 @@ fn find_binary_columns(reader: &SerializedFileReader<File>) -> io::Result<BTreeS
     });
 
     if has_bytes {
-        for row in reader.get_row_iter(None)? {
-            let cells = row?.into_columns().into_iter();
+        for row in read_rows(reader, limit)? {
+            let cells = row?.into_iter();
             binary.extend(cells.filter(|(_, field)| has_binary(field)).map(|(name, _)| name));
         }
     }
@@ -304,6 +338,22 @@ mod tests {
         assert_eq!(read_back(&[b"-", b"\xfe", b"\xff"]).0, ["0x2d", "0xfe", "0xff"]);
         assert_eq!(read_back(&[b"a", b"a\0"]).0, ["0x61", "0x6100"]);
         assert_eq!(read_back(&[b"DE", b"a\nb"]).0, ["DE", "a\nb"]);
+    }
+
+    #[test]
+    fn a_value_of_a_dictionary_counts_in_each_row() {
+        let lines = format!("{{\"text\":\"{}\"}}\n", "a".repeat(1_000)).repeat(100);
+        let file = tempfile::tempfile().unwrap();
+        from_json_lines(lines.as_bytes(), &[(&"text".to_owned(), ColumnType::Text)], &file)
+            .unwrap();
+
+        let read = |limit| {
+            let file = file.try_clone().unwrap();
+            to_json_lines(file, limit, &mut Vec::new(), &mut io::sink())
+                .map_err(|error| error.kind())
+        };
+        assert_eq!(read(100_000), Ok(()));
+        assert_eq!(read(99_999), Err(io::ErrorKind::FileTooLarge));
     }
 
     #[test]

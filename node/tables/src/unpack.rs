@@ -92,8 +92,11 @@ pub fn unpack(mut file: File, sheet: Option<&str>, notes: &mut Vec<String>) -> R
         notes.push("--sheet is ignored, because the file is no spreadsheet".to_owned());
     }
     if start.starts_with(b"PAR1\x15") {
-        // JSON repeats the names in every row, and Parquet stores a repeated value once.
-        let file = spool(BYTES_MAX, |to| parquet_files::to_json_lines(file, limit, notes, to))?;
+        let file = spool(limit, |to| {
+            // JSON repeats the names in every row, so only the values count against the limit.
+            to.limit = BYTES_MAX;
+            parquet_files::to_json_lines(file, limit, notes, to)
+        })?;
         return Ok(Text { file, is_json: true });
     }
     let file = decode(file, notes)?;
