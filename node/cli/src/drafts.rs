@@ -276,7 +276,7 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
             output.print(format!("{kind} {name}"));
             for (field, sign) in [("remove", '-'), ("add", '+')] {
                 let entries = body[field].as_array().into_iter().flatten();
-                entries.for_each(|entry| output.print(format!("  {sign} {entry}")));
+                entries.for_each(|entry| output.line(format!("  {sign} {entry}")));
             }
             continue;
         }
@@ -303,7 +303,7 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
     output.print(format!("Content: {:.CONTENT_CHARS$}", draft.content));
     output.print(format!("Tests that pass: {}", draft.tests_passed));
     show_backtest(draft.backtest.as_ref(), output);
-    draft.comments.iter().for_each(|it| output.print(format!("{} {}: {}", it.at, it.by, it.text)));
+    draft.comments.iter().for_each(|it| output.line(format!("{} {}: {}", it.at, it.by, it.text)));
     draft
         .approvals
         .iter()

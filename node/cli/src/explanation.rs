@@ -232,7 +232,7 @@ pub(crate) fn show_decision(decision: &verdict_api::ExplainedDecision, output: &
 
 fn show(explained: &Explained, output: &Output) {
     let Decision { decision_id, flow, revision, as_of, outcome, .. } = &explained.decision;
-    output.print(format!(
+    output.line(format!(
         "{} {decision_id} at revision {revision} as of {as_of}",
         output.styled(HEAD, flow),
     ));
@@ -242,7 +242,7 @@ fn show(explained: &Explained, output: &Output) {
         _ => BAD,
     };
     let risk = explained.decision.risk.as_ref();
-    output.print(format!(
+    output.line(format!(
         "outcome {}  risk {} ({})",
         output.styled(style, outcome),
         as_text(&risk.and_then(|risk| risk.score)),
@@ -251,28 +251,28 @@ fn show(explained: &Explained, output: &Output) {
     if let Some(live) = &explained.decision.shadow_outcome {
         let cause = if explained.decision.imported { "imported" } else { "shadow mode" };
         let cause = output.styled(WARN, cause);
-        output.print(format!("{cause}: live, the outcome would have been {live}"));
+        output.line(format!("{cause}: live, the outcome would have been {live}"));
     }
     if let Some(Classification { label, confidence, levels, accuracy, source }) =
         &explained.decision.classification
     {
         let (confidence, source) = (as_text(confidence), as_text(source));
-        output.print(format!("class {label} ({confidence}) by {source}"));
+        output.line(format!("class {label} ({confidence}) by {source}"));
         if let Some(report) = accuracy.as_ref().filter(|report| !report.answered) {
             let list = report.short_list.join(", ");
-            output.print(format!("  no answer at accuracy {}; short list: {list}", report.target));
+            output.line(format!("  no answer at accuracy {}; short list: {list}", report.target));
         }
         for LevelCode { level, label, confidence } in levels.iter().flatten() {
-            output.print(format!("  {level} {label} ({confidence})"));
+            output.line(format!("  {level} {label} ({confidence})"));
         }
     }
     for ExperimentArm { key, arm } in &explained.decision.exposures {
-        output.print(format!("arm {arm} of {key}"));
+        output.line(format!("arm {arm} of {key}"));
     }
     let Decision { abstained, degraded, .. } = &explained.decision;
     for (title, names) in [("abstained", abstained), ("degraded", degraded)] {
         if !names.is_empty() {
-            output.print(format!("{title} {}", output.styled(WARN, &names.join(", "))));
+            output.line(format!("{title} {}", output.styled(WARN, &names.join(", "))));
         }
     }
     show_principal_reasons(&explained.decision.principal_reasons, output);
@@ -287,11 +287,11 @@ fn show(explained: &Explained, output: &Output) {
     show_misses(&explained.misses, output);
     show_contributions(&explained.models, output);
     for ReportedOutcome { metric, value, at, .. } in &explained.observed {
-        output.print(format!("later: {metric} = {} at {}", as_text(value), as_text(at)));
+        output.line(format!("later: {metric} = {} at {}", as_text(value), as_text(at)));
     }
     if let Some(first) = &explained.double_of {
         output
-            .print(format!("{first} came first for this request: it counts, and has all outcomes"));
+            .line(format!("{first} came first for this request: it counts, and has all outcomes"));
     }
 }
 
@@ -310,7 +310,7 @@ fn show_computed(explained: &Explained, output: &Output) {
 /// Shows the evidence for each model's label.
 fn show_contributions(models: &[ModelContributions], output: &Output) {
     for ModelContributions { model, label, contributions, unavailable, .. } in models {
-        output.print(output.styled(HEAD, &format!("{model} says {}", as_text(label))));
+        output.line(output.styled(HEAD, &format!("{model} says {}", as_text(label))));
         let rows = contributions.iter().map(|part| {
             let span = part.span.map(|[start, end]| format!("{start}..{end}"));
             vec![part.column.clone(), part.feature.clone(), as_text(&span), as_text(&part.value)]
@@ -403,7 +403,7 @@ fn show_points(explained: &Explained, output: &Output) {
         vec![source.clone(), as_text(points), as_text(floor), as_text(cap)]
     });
     if !parts.is_empty() {
-        output.print(format!("score: base {base} and"));
+        output.line(format!("score: base {base} and"));
         output.table(&["source", "points", "floor", "cap"], rows.collect());
     }
 }
@@ -420,7 +420,7 @@ fn show_rule(rule: &Rule, title: String, output: &Output) {
     let parts = [reads.join(", "), causes.join("; "), found.join("; ")];
     let parts: Vec<&str> =
         parts.iter().map(String::as_str).filter(|part| !part.is_empty()).collect();
-    output.print(format!("{title} {}{}: {}", rule.id, snooze_note(rule), parts.join(" | ")));
+    output.line(format!("{title} {}{}: {}", rule.id, snooze_note(rule), parts.join(" | ")));
     rule.evidence.iter().for_each(|it| crate::screening::show_hits(&it.hits, output));
 }
 
@@ -430,13 +430,13 @@ fn show_overridden(explained: &Explained, output: &Output) {
         explained.outcomes.iter().filter(|asked| asked.suppressed)
     {
         let by = if source.starts_with("level:") { "the control group" } else { "an allow rule" };
-        output.print(format!(
+        output.line(format!(
             "{} {source}: {by} overrides its {outcome}",
             output.styled(WARN, "overridden")
         ));
     }
     for rule in &explained.disabled {
-        output.print(format!(
+        output.line(format!(
             "{} {}: its flag has switched it off",
             output.styled(WARN, "off"),
             rule.id
@@ -447,11 +447,11 @@ fn show_overridden(explained: &Explained, output: &Output) {
 fn show_misses(misses: &[Rule], output: &Output) {
     for rule in misses.iter().take(MISSES_SHOWN) {
         let clause = as_text(&rule.failing.as_ref().map(|clause| &clause.text));
-        output.print(output.styled(FAINT, &format!("miss {}: {clause} is false", rule.id)));
+        output.line(output.styled(FAINT, &format!("miss {}: {clause} is false", rule.id)));
     }
     if misses.len() > MISSES_SHOWN {
         let more = misses.len() - MISSES_SHOWN;
-        output.print(output.styled(FAINT, &format!("and {more} misses more (--json shows all)")));
+        output.line(output.styled(FAINT, &format!("and {more} misses more (--json shows all)")));
     }
 }
 

@@ -118,6 +118,11 @@ impl Output {
         }
     }
 
+    /// Like [`Self::print`], for one line with values that may have line breaks.
+    pub fn line(&self, line: impl AsRef<str>) {
+        self.print(text::on_one_line(line.as_ref()));
+    }
+
     /// Prints a result as JSON: on one line for pipes, indented on a terminal.
     pub fn json<T: Serialize>(&self, value: &T) {
         let json = if std::io::stdout().is_terminal() {
@@ -150,7 +155,7 @@ impl Output {
             table.load_style(presets::NOTHING);
         }
         for row in rows {
-            table.add_row(row);
+            table.add_row(row.iter().map(|cell| text::on_one_line(cell)));
         }
         self.write(&table.to_string());
     }
@@ -193,7 +198,8 @@ impl Output {
             place = format!("{} ", paint(self.colour_err, HEAD, &format!("{place}:")));
         }
         let code = paint(self.colour_err, BAD, fault.code.as_str());
-        let path = if fault.path.is_empty() { String::new() } else { format!("{}: ", fault.path) };
+        let path = text::on_one_line(&fault.path);
+        let path = if path.is_empty() { path } else { format!("{path}: ") };
         let message = sentence(&fault.message);
         let advice = crate::advice::useful_advice(fault.code).filter(|advice| {
             !message.contains(advice.trim_end_matches('.')) && !has_own_advice(&message)
@@ -323,6 +329,9 @@ mod tests {
 
         let fault = Fault::new(Code::DuplicateName, "", "two rules are named a");
         check(&fault, "VD0106 two rules are named a. Rename or remove one of the two.");
+
+        let fault = Fault::new(Code::SettingsInvalid, "a\nb", "there is no such setting");
+        check(&fault, "VD0812 a\\nb: there is no such setting.");
 
         let advice = Code::InvalidName.advice();
         let fault = Fault::new(Code::InvalidName, "", format!("\"A\" is no name. {advice}"));

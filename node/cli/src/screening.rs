@@ -111,7 +111,7 @@ pub fn screen(arguments: &ScreenArgs, client: &mut HttpClient, output: &Output) 
         api::ScreenRequest { list: arguments.list.clone(), party, min_score: arguments.min_score };
     call_route(client, api::SCREEN.call(&()).body(&request))?.show(output, |found| {
         show_hits(&found.hits, output);
-        output.print(format!("{} candidate(s)", found.hits.len()));
+        output.line(format!("{} candidate(s)", found.hits.len()));
         found.warnings.iter().for_each(|warning| output.warn(warning));
     })
 }
@@ -119,14 +119,14 @@ pub fn screen(arguments: &ScreenArgs, client: &mut HttpClient, output: &Output) 
 /// Prints each party beside its entry.
 pub(crate) fn show_hits(hits: &[NameHit], output: &Output) {
     for NameHit { party, name, entry_id, entry, score, explanation, details } in hits {
-        output.print(
+        output.line(
             output.styled(
                 HEAD,
                 &format!("{score:.3}  {party}:{entry_id}  {name:?} is like {entry:?}"),
             ),
         );
-        details.iter().for_each(|(name, text)| output.print(format!("       {name}: {text}")));
-        output.print(format!("       {explanation}"));
+        details.iter().for_each(|(name, text)| output.line(format!("       {name}: {text}")));
+        output.line(format!("       {explanation}"));
     }
 }
 
@@ -140,7 +140,7 @@ pub fn run(arguments: &ScreeningArgs, client: &mut HttpClient, output: &Output) 
                 .call(&api::ScreeningParameters { key: flow.clone(), before: *before });
             return call_route(client, call)?.show(output, |list| {
                 list.screenings.iter().for_each(|screening| show_screening(screening, output));
-                output.print(format!("{} screening(s)", list.screenings.len()));
+                output.line(format!("{} screening(s)", list.screenings.len()));
             });
         }
         ScreeningCommand::File(of) => {
@@ -169,38 +169,37 @@ fn show_screening(screening: &Screening, output: &Output) {
     let Screening { number, started_at, units, unclear, reviewed, new_hits, .. } = screening;
     let end =
         screening.finished_at.map_or_else(|| "not finished".to_owned(), |at| format!("until {at}"));
-    output.print(output.styled(HEAD, &format!("Screening {number}, from {started_at}, {end}")));
+    output.line(output.styled(HEAD, &format!("Screening {number}, from {started_at}, {end}")));
     for api::ScreenedList { name, revision, sha256, published, entries } in &screening.lists {
         let date = published.map(|date| format!(" of {date}")).unwrap_or_default();
-        output.print(format!(
-            "  list {name}{date}: {entries} entries, revision {revision}, {sha256}"
-        ));
+        output
+            .line(format!("  list {name}{date}: {entries} entries, revision {revision}, {sha256}"));
     }
-    output.print(format!(
+    output.line(format!(
         "  {units} units, {new_hits} new hits, {reviewed} due for review, {unclear} not comparable"
     ));
     for hit in &screening.hits {
         let unit = hit.unit.as_ref().map(|unit| format!(", unit {unit:?}")).unwrap_or_default();
-        output.print(format!("  hit: {}{unit}", describe(hit)));
+        output.line(format!("  hit: {}{unit}", describe(hit)));
     }
-    screening.problems.iter().for_each(|problem| output.print(format!("  problem: {problem}")));
+    screening.problems.iter().for_each(|problem| output.line(format!("  problem: {problem}")));
 }
 
 fn show_notes(notes: &UnitNotes, output: &Output) {
     let signed = |it: &Signature| format!("{} at {}", it.by, it.at);
-    output.print(format!(
+    output.line(format!(
         "{} dismissal(s), {} new hit(s)",
         notes.dismissals.len(),
         notes.found.len()
     ));
     for it in &notes.dismissals {
-        output.print(format!("dismissal {}: {}", it.hit.id, describe(&it.hit)));
-        output.print(format!("  in case {} by {}", it.case, signed(&it.dismissed)));
-        it.taken_back.iter().for_each(|it| output.print(format!("  taken back by {}", signed(it))));
+        output.line(format!("dismissal {}: {}", it.hit.id, describe(&it.hit)));
+        output.line(format!("  in case {} by {}", it.case, signed(&it.dismissed)));
+        it.taken_back.iter().for_each(|it| output.line(format!("  taken back by {}", signed(it))));
     }
     notes
         .found
         .iter()
-        .for_each(|it| output.print(format!("screening {}: {}", it.screening, describe(&it.hit))));
-    notes.ended.iter().for_each(|it| output.print(format!("monitoring ended by {}", signed(it))));
+        .for_each(|it| output.line(format!("screening {}: {}", it.screening, describe(&it.hit))));
+    notes.ended.iter().for_each(|it| output.line(format!("monitoring ended by {}", signed(it))));
 }

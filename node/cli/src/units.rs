@@ -193,7 +193,7 @@ fn describe(value: &FieldValue) -> String {
 
 fn show_view(view: &UnitView, output: &Output) {
     let (decisions, outcomes) = (view.decisions.len(), view.outcomes.len());
-    output.print(format!(
+    output.line(format!(
         "Unit {}. Decisions: {decisions}, outcomes: {outcomes}, exposures: {}.",
         view.unit_hash,
         view.exposures.len()

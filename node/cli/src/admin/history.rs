@@ -270,7 +270,7 @@ fn show_entries(entries: &[Sent<HistoryEntry>], mut accesses: Vec<Json>, output:
         if seen.insert(entry.revision) {
             // A node's own change has no address.
             let address = entry.address.as_ref().map(|address| format!(" from {address}"));
-            output.print(format!(
+            output.line(format!(
                 "{} {} by {}{}  {}",
                 output.styled(HEAD, &format!("revision {}", entry.revision)),
                 entry.at,

@@ -134,7 +134,7 @@ pub(super) fn context(context: &CaseContext, output: &Output) {
         heading("Notes");
         notes
             .iter()
-            .for_each(|note| output.print(format!("{} {}: {}", note.at, note.by, note.text)));
+            .for_each(|note| output.line(format!("{} {}: {}", note.at, note.by, note.text)));
     }
     if !similar.is_empty() {
         heading("Similar cases");

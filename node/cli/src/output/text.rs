@@ -55,6 +55,11 @@ pub fn for_terminal(text: &str, coloured: bool) -> String {
     safe
 }
 
+/// Escapes the line breaks within a text, so that a value cannot pose as further lines of a result.
+pub fn on_one_line(text: &str) -> String {
+    text.trim_end_matches('\n').replace('\n', "\\n")
+}
+
 /// Prepares an untrusted text for a CSV cell. It escapes invisible characters, and puts an
 /// apostrophe before a text that a spreadsheet would run as a formula.
 pub fn for_spreadsheet(text: &str) -> String {

@@ -19,7 +19,7 @@ pub(crate) fn show_file_hits(hits: &[FileHit], output: &Output) {
         };
         let age = if *current { "" } else { ", no longer current" };
         let name = name.as_deref().unwrap_or("?");
-        output.print(format!(
+        output.line(format!(
             "{state} ({carrier}{age})  {}:{}  {name:?} of {} in {}  id {}",
             hit.party, hit.entry_id, hit.field, hit.list, hit.id
         ));
@@ -29,19 +29,19 @@ pub(crate) fn show_file_hits(hits: &[FileHit], output: &Output) {
         }
 
         let Some(found) = comparison else { continue };
-        output.print(format!("       entry: {:?}, score {:.3}", found.entry, found.score));
+        output.line(format!("       entry: {:?}, score {:.3}", found.entry, found.score));
         for (detail, text) in &found.details {
-            output.print(format!("       {detail}: {text}"));
+            output.line(format!("       {detail}: {text}"));
         }
-        output.print(format!("       {}", found.explanation));
+        output.line(format!("       {}", found.explanation));
     }
 }
 
 fn show_values(values: &[KnownValue], output: &Output) {
     for KnownValue { field, value, decision_id, at } in values {
-        output.print(format!("{field}, from {decision_id} at {at}:"));
+        output.line(format!("{field}, from {decision_id} at {at}:"));
         for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
-            output.print(format!("  {item}"));
+            output.line(format!("  {item}"));
         }
     }
 }
@@ -56,20 +56,20 @@ pub(super) fn show_file(file: &UnitFile, output: &Output) {
         UnitStatus::Active => "active",
     };
     let monitored = if file.monitored { "monitored" } else { "not monitored" };
-    output.print(format!("{} in {}: {status}, {monitored}", file.unit, file.flow));
+    output.line(format!("{} in {}: {status}, {monitored}", file.unit, file.flow));
 
     if let Some(termination) = &file.termination {
-        output.print(format!(
+        output.line(format!(
             "terminated by {} at {}: {}",
             termination.by, termination.at, termination.reason
         ));
         if let Some(end) = &termination.reinstated {
-            output.print(format!("reinstated by {} at {}: {}", end.by, end.at, end.reason));
+            output.line(format!("reinstated by {} at {}: {}", end.by, end.at, end.reason));
         }
     }
     if !file.cases.is_empty() {
         let numbers: Vec<String> = file.cases.iter().map(u64::to_string).collect();
-        output.print(format!("cases: {}", numbers.join(", ")));
+        output.line(format!("cases: {}", numbers.join(", ")));
     }
 
     heading("Last known parties");
@@ -81,7 +81,7 @@ pub(super) fn show_file(file: &UnitFile, output: &Output) {
         let mut units: Vec<&str> = link.units.iter().map(|other| other.unit.as_str()).collect();
         units.extend(link.more.then_some("perhaps others"));
         let shared = &link.shared;
-        output.print(format!("shares {} {} with {}", shared.field, shared.value, units.join(", ")));
+        output.line(format!("shares {} {} with {}", shared.field, shared.value, units.join(", ")));
     }
 
     heading(&format!("{} hit(s)", file.hits.len()));

@@ -60,7 +60,7 @@ pub(super) fn terminate(
 
     let call = api::TERMINATE_UNIT.call(&api::ScreenedFlow { key: flow.clone() });
     call_route(client, call.body(&request))?.show(output, |result| {
-        output.print(format!("{unit} is terminated."));
+        output.line(format!("{unit} is terminated."));
         show_effects(&result, output);
     })
 }
@@ -70,7 +70,7 @@ fn show_effects(result: &TerminationResult, output: &Output) {
     let Some(termination) = &result.termination else { return };
     if let Some(list) = &termination.list {
         let fields = termination.fields.join(", ");
-        output.print(format!("The list {list} has its {fields} until {}.", termination.until));
+        output.line(format!("The list {list} has its {fields} until {}.", termination.until));
     }
 
     let Some(LinkedCases { cases, is_complete }) = &termination.linked else {
@@ -79,7 +79,7 @@ fn show_effects(result: &TerminationResult, output: &Output) {
     };
     let numbers: Vec<String> = cases.iter().map(|id| format!("#{id}")).collect();
     let numbers = if numbers.is_empty() { "none".to_owned() } else { numbers.join(", ") };
-    output.print(format!("Cases of linked units: {numbers}."));
+    output.line(format!("Cases of linked units: {numbers}."));
     if !is_complete {
         output.warn("further units may be linked: a node is away, there are too many, a record is unreadable, or the flow has no queue");
     }
@@ -95,7 +95,7 @@ pub(super) fn reinstate(
 
     let call = api::REINSTATE_UNIT.call(&api::ScreenedFlow { key: flow.clone() });
     call_route(client, call.body(&request))?.show(output, |result| {
-        output.print(format!("{unit} is reinstated. Removed entries: {}.", result.entries));
+        output.line(format!("{unit} is reinstated. Removed entries: {}.", result.entries));
         result.warnings.iter().for_each(|warning| output.warn(warning));
     })
 }
