@@ -129,7 +129,7 @@ pub(crate) fn atom_max(kind: &AtomKind, resources: &Resources) -> u64 {
             DECIMAL + term_max(left, resources) + term_max(right, resources) + text(shorter)
         }
         AtomKind::Among(term, constants) => {
-            let bytes = if let Constants::Texts(_) = constants {
+            let bytes = if let Constants::Texts(_) | Constants::Patterns(_) = constants {
                 term_bytes_max(term, resources)
             } else {
                 0

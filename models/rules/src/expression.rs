@@ -7,6 +7,7 @@ use verdict_config::{EvaluationVersion, FieldType};
 
 use crate::Slot;
 use crate::calendar::{CalendarPart, Zone};
+use crate::pattern_literals::PatternLiterals;
 
 /// Types of the language. Symbols and strings share one type, because both are text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -252,6 +253,7 @@ pub(crate) enum Constants {
     Decimals(Box<[Decimal]>),
     Floats(Box<[f64]>),
     Texts(Box<[Box<str>]>),
+    Patterns(Box<PatternLiterals>),
 }
 
 impl Constants {

@@ -82,6 +82,7 @@ mod limits;
 mod mask;
 mod money;
 mod party_hit;
+mod pattern_literals;
 mod phase_run;
 mod resources;
 mod rule;

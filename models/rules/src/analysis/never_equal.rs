@@ -2,6 +2,7 @@
 //! capitals, the month with 12 (January is 0), a date with `25.12.2026`.
 
 use verdict_config::definition::RuleDefinition;
+use verdict_config::matching::{Subject, describe_dead_entry};
 
 use super::{Finding, FindingKind, rule_finding};
 use crate::CompiledRuleSet;
@@ -58,7 +59,10 @@ fn describe_comparison(atom: &Atom, resources: &Resources) -> Vec<String> {
             _ => Vec::new(),
         },
         AtomKind::Among(term, Constants::Texts(texts)) => {
-            texts.iter().filter_map(|text| describe_text(term, text)).collect()
+            texts.iter().filter_map(|text| describe_member(term, text, resources)).collect()
+        }
+        AtomKind::Among(term, Constants::Patterns(all)) => {
+            all.texts.iter().filter_map(|text| describe_member(term, text, resources)).collect()
         }
         AtomKind::Among(term, Constants::Ints(numbers)) => {
             let never = |number: &i64| describe_number(Relation::Equal, term, *number);
@@ -80,6 +84,17 @@ fn describe_comparison(atom: &Atom, resources: &Resources) -> Vec<String> {
 
 fn describe_date(text: &str, more: &str) -> String {
     format!("no date is written {text:?}{more}; write it like \"2026-12-25\"")
+}
+
+/// Returns why a literal of `in` can never match.
+fn describe_member(term: &Term, text: &str, resources: &Resources) -> Option<String> {
+    let field = match term {
+        Term::Fact(slot, _) => resources.slots.get(*slot as usize).map_or("", |slot| &*slot.name),
+        _ => "",
+    };
+    let mistake = describe_dead_entry(text, Subject::from_names(&[field]));
+    let message = mistake.map(|advice| format!("{text:?} can never match: {advice}"));
+    message.or_else(|| describe_text(term, text))
 }
 
 /// Returns why a computed text can never equal the literal.

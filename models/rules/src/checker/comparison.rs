@@ -1,12 +1,14 @@
 //! Type checks of comparisons and membership.
 
-use verdict_config::Code;
+use verdict_config::matching::Subject;
+use verdict_config::{Code, EvaluationVersion};
 
 use super::literal::{has_fraction, is_adaptable, is_literal};
 use super::{Checker, Typed, describe_node, describe_type_mismatch, negate_condition};
 use crate::Slot;
 use crate::cost;
 use crate::expression::{Atom, AtomKind, Condition, Constant, Constants, Relation, Term, Type};
+use crate::pattern_literals::PatternLiterals;
 use crate::syntax::{Node, NodeKind};
 
 impl Checker<'_, '_> {
@@ -171,23 +173,36 @@ impl Checker<'_, '_> {
         if !all_right {
             return None;
         }
+        let among = self.collect_constants(item, of, constants.clone());
         if let Term::Constant(constant) = &term
             && parts.is_empty()
+            && !matches!(among, Constants::Patterns(_))
         {
             return Some(Condition::Constant(constants.contains(constant)));
         }
         if parts.is_empty() {
-            let kind = AtomKind::Among(term, Constants::new(of, constants));
+            let kind = AtomKind::Among(term, among);
             return Some(self.create_atom(node, kind, mark));
         }
         if !constants.is_empty() {
             let texts: Vec<String> = items.iter().map(Node::to_string).collect();
             let text = format!("{item} in constants of [{}]", texts.join(", "));
             let reads = self.reads.get(mark..).unwrap_or_default().to_vec();
-            let kind = AtomKind::Among(term, Constants::new(of, constants));
+            let kind = AtomKind::Among(term, among);
             parts.insert(0, self.create_derived_atom(text, kind, &reads));
         }
         Some(Condition::Any(parts.into()))
+    }
+
+    fn collect_constants(&self, item: &Node, of: Type, constants: Vec<Constant>) -> Constants {
+        let constants = Constants::new(of, constants);
+        let patterns = match &constants {
+            Constants::Texts(texts) if self.evaluates_by(EvaluationVersion::V6) => {
+                PatternLiterals::new(texts, Subject::from_names(&[&item.to_string()]))
+            }
+            _ => None,
+        };
+        patterns.map_or(constants, |patterns| Constants::Patterns(Box::new(patterns)))
     }
 
     /// Creates an atom that has no node of its own.

@@ -72,6 +72,10 @@ impl<'a> Evaluator<'a, '_> {
                 self.charge(cost::text(text.len() as u64));
                 all.binary_search_by(|known| (**known).cmp(&**text)).is_ok()
             }
+            (Operand::Text(text), Constants::Patterns(all)) => {
+                self.charge(cost::text(text.len() as u64));
+                all.contains(text)
+            }
             _ => false,
         })
     }

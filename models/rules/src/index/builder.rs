@@ -275,7 +275,7 @@ pub(crate) fn to_indexed_clause(
             comparison_clause(*slot, *of, relation, constant)
         }
         AtomKind::Among(Term::Fact(slot, _), constants) => {
-            Some(IndexedClause::Keys(*slot, keys(constants), positive))
+            Some(IndexedClause::Keys(*slot, keys(constants)?, positive))
         }
         AtomKind::Member(Term::Constant(Constant::Text(text)), slot) => {
             Some(IndexedClause::Keys(*slot, vec![Key::Text(text.clone())], positive))
@@ -330,11 +330,12 @@ fn key(constant: Constant) -> Key {
     }
 }
 
-fn keys(constants: &Constants) -> Vec<Key> {
-    match constants {
+fn keys(constants: &Constants) -> Option<Vec<Key>> {
+    Some(match constants {
         Constants::Ints(all) => all.iter().map(|number| Key::Int(*number)).collect(),
         Constants::Decimals(all) => all.iter().map(|number| Key::Decimal(*number)).collect(),
         Constants::Floats(all) => all.iter().map(|n| Key::Float(float_key(*n))).collect(),
         Constants::Texts(all) => all.iter().map(|text| Key::Text(text.clone())).collect(),
-    }
+        Constants::Patterns(_) => return None,
+    })
 }

@@ -277,3 +277,29 @@ fn only_documented_differences_from_cel_exist() {
         assert!(world.one(refused).is_err(), "{refused}");
     }
 }
+
+#[test]
+fn literals_and_lists_know_networks_and_bins() {
+    let mut world = World::new();
+    let fields = json!({ "client": { "type": "string" }, "card_bin": { "type": "symbol" }, "shop": { "type": "symbol" } });
+    world.schema = crate::harness::schema(fields);
+    world.lists.insert("blocked".to_owned(), list(json!(["411111", "203.0.113.0/24"])));
+    let input =
+        json!({ "client": "::ffff:203.0.113.9", "card_bin": "41111122", "shop": "41111122" });
+    check_all(
+        &world,
+        &input,
+        &[
+            ("client in ['unknown', '203.0.113.0/24']", "true"),
+            ("client in ['203.0.113.9']", "true"),
+            ("client in ['203.0.114.0/24', shop]", "false"),
+            ("card_bin in ['411111']", "true"),
+            ("shop in ['411111']", "false"),
+            ("listed('blocked', client)", "true"),
+            ("listed('blocked', card_bin) && !listed('blocked', shop)", "true"),
+        ],
+    );
+
+    world.limits.evaluation = verdict_config::EvaluationVersion::V5;
+    check_all(&world, &input, &[("client in ['203.0.113.0/24']", "false")]);
+}
