@@ -8,7 +8,7 @@ use crate::csv::{
     decode_table, read_csv,
 };
 use crate::definition::{
-    COLUMNS_MAX, LISTED_UNIT, ListDefinition, ListEntry, ROWS_MAX, SIGNATURE_COLUMNS,
+    COLUMNS_MAX, ENTRIES_MAX, LISTED_UNIT, ListDefinition, ListEntry, ROWS_MAX, SIGNATURE_COLUMNS,
     TableDefinition,
 };
 use crate::fault::BoundedFaults;
@@ -74,8 +74,23 @@ fn options() -> CsvOptions {
 }
 
 /// A row of only separators is no entry. In a table it would match every input, so it stays a fault.
-fn list_options() -> CsvOptions {
-    CsvOptions { skip_blank_rows: true, has_trailing_separators: true, ..options() }
+/// A title is skipped only if the column `value` follows it, so that no entry passes for a title.
+fn list_options(bytes: &[u8]) -> CsvOptions {
+    let plain = CsvOptions {
+        rows_max: ENTRIES_MAX as u64,
+        skip_blank_rows: true,
+        has_trailing_separators: true,
+        ..options()
+    };
+    let titled = CsvOptions { is_export: true, ..plain.clone() };
+
+    let text = decode_table(bytes);
+    let finds_values = |options: &CsvOptions| {
+        CsvReader::new(&text[..], options).is_ok_and(|reader| {
+            reader.header().iter().any(|name| name.eq_ignore_ascii_case("value"))
+        })
+    };
+    if !finds_values(&plain) && finds_values(&titled) { titled } else { plain }
 }
 
 fn read_records(file: &str, bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Faults> {
@@ -128,7 +143,7 @@ pub fn suggest_qualifier(name: &str) -> Option<&'static str> {
 /// # Errors
 /// Every fault with its line and column.
 pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListDefinition, Faults> {
-    let mut text = read_records(file, bytes, &list_options())?;
+    let mut text = read_records(file, bytes, &list_options(bytes))?;
     text.header = list_header(file, &text)?;
     let known = known_columns();
     let wanted = ExpectedColumns { required: &["value"], known: &known, synonyms: &SYNONYMS };
@@ -230,9 +245,15 @@ fn expiry_spelling(text: &CsvText) -> Spelling {
 /// Reads a time, or a date with a whole year as a spreadsheet saves it. `12/31/99` may mean "never".
 fn read_expiry(cell: &str, dates: &Spelling) -> Result<TimestampMs, String> {
     TimestampMs::parse(cell).or_else(|reason| {
-        let has_year = cell.split(['/', '.']).nth(2).is_some_and(|year| year.len() == 4);
+        let parts = cell.split(['/', '.', '-', ' ', ',']).filter(|part| !part.is_empty());
+        let date: Vec<&str> = parts.take(3).collect();
+        let has_year = matches!(date[..], [first, _, last] if is_year(first) || is_year(last));
         dates.time(cell).ok().filter(|_| has_year).ok_or(reason)
     })
+}
+
+fn is_year(text: &str) -> bool {
+    text.len() == 4 && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Reads a row. The error contains the position of the column.
@@ -332,7 +353,7 @@ impl Positions {
     /// Reads a text. Returns `None` if the text itself has faults.
     #[must_use]
     pub fn parse(file: &str, bytes: &[u8]) -> Option<Self> {
-        let options = if file.starts_with("lists/") { list_options() } else { options() };
+        let options = if file.starts_with("lists/") { list_options(bytes) } else { options() };
         read_csv(bytes, &options).ok().map(Self)
     }
 
@@ -516,6 +537,9 @@ mod tests {
             |text: &str| read_list("l.csv", text.as_bytes()).map(|list| write_list(&list)).ok();
 
         let plain = read("value,expires\na,2026-03-14\nb,2026-04-01\n").unwrap();
+        let titled = "Blocked cards\nvalue,expires\na,2026/03/14\nb,1 Apr 2026\n";
+        assert_eq!(read(titled).as_ref(), Some(&plain));
+        assert_eq!(read("value,expires\na,12/31/99\n"), None);
         assert_eq!(read("VALUE,EXPIRES,\na,3/14/2026,\nb,4/1/2026,\n"), Some(plain));
         assert_eq!(read("value,expires\nb,4/1/2026\n"), None);
         assert_eq!(read("value,\na,b\n"), None);
@@ -564,8 +588,9 @@ mod tests {
         let header = vec!["a"; COLUMNS_MAX + 1].join(",");
         let fault = &read_table("t.csv", header.as_bytes()).unwrap_err()[0];
         assert_eq!((fault.code, fault.line), (Code::LimitExceeded, Some(1)), "{fault}");
-        let fault = &read_list("l.csv", "value\n".repeat(ROWS_MAX + 3).as_bytes()).unwrap_err()[0];
-        let line = u32::try_from(ROWS_MAX + 2).unwrap();
+        let fault =
+            &read_list("l.csv", "value\n".repeat(ENTRIES_MAX + 3).as_bytes()).unwrap_err()[0];
+        let line = u32::try_from(ENTRIES_MAX + 2).unwrap();
         assert_eq!((fault.code, fault.line), (Code::LimitExceeded, Some(line)), "{fault}");
     }
 
