@@ -9,7 +9,7 @@ mod flags;
 pub(crate) mod flows;
 pub(super) mod ineffective_experiments;
 mod invisible_characters;
-mod list_entries;
+pub(super) mod list_entries;
 mod missing_flags;
 mod overdue_reviews;
 mod overlapping_experiments;

@@ -14,6 +14,7 @@ use verdict_consensus::experiments::Replaced;
 use verdict_consensus::{Catalogue, DefinitionValidator, Object, Validator};
 use verdict_rules::RuleLimits;
 
+use super::compile::list_entries::check_newest_rows;
 use super::{CatalogueObjects, CompileOptions, LastCompiled, ServingState, compile};
 
 /// Validator that checks definitions and references, and compiles the whole catalogue.
@@ -86,8 +87,18 @@ impl Validator for CompilingValidator {
         };
         let mut faults = Faults::new();
         for (position, id) in touched.iter().enumerate() {
-            let found = refusals.iter().filter_map(|finding| finding.fault_for(id));
-            faults.extend(found.map(|fault| fault.under(&format!("changes[{position}].body"))));
+            let rows = next.list_rows().get(id).filter(|rows| rows.revision() == next.revision());
+            let mut found = rows.map(|rows| check_newest_rows(id, rows)).unwrap_or_default();
+
+            // A mistake in a list's file must not hold up a block.
+            let is_only_patched = rows.is_some()
+                && next.get(id).is_some_and(|object| object.revision < next.revision());
+            if !is_only_patched {
+                found.extend(refusals.iter().filter_map(|finding| finding.fault_for(id)));
+            }
+
+            let path = format!("changes[{position}].body");
+            faults.extend(found.into_iter().map(|fault| fault.under(&path)));
         }
         faults
     }

@@ -14,6 +14,7 @@ use std::borrow::Cow;
 
 use self::bins::BinRange;
 pub use self::networks::{parse_address, parse_network};
+use crate::csv::describe_spreadsheet_error;
 
 /// The kind of value that a list is compared with. The digits of a BIN look like those of any id, so
 /// only names can tell them apart.
@@ -106,8 +107,10 @@ pub fn is_single(entry: &str, subject: Subject) -> bool {
 #[must_use]
 pub fn describe_dead_entry(entry: &str, subject: Subject) -> Option<&'static str> {
     let entry = entry.trim();
-    networks::describe_mistake(entry, subject == Subject::Address)
-        .or_else(|| bins::describe_mistake(&canonical(entry)).filter(|_| subject == Subject::Bin))
+    let as_bin = || (subject == Subject::Bin).then(|| bins::describe_mistake(&canonical(entry)))?;
+    describe_spreadsheet_error(entry)
+        .or_else(|| networks::describe_mistake(entry, subject == Subject::Address))
+        .or_else(as_bin)
 }
 
 /// The kinds of keys in an index, so that a look-up tries only those that can exist. A kind may stay

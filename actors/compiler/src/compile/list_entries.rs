@@ -1,10 +1,11 @@
-//! Findings for list entries that are valid but probably a mistake. Such an entry matches nothing,
-//! and no decision shows it.
+//! Findings for list entries that match nothing, which no decision would show. A certain mistake
+//! refuses the change, and a probable one is a warning.
 
 use verdict_config::catalogue::suggest_qualifier;
-use verdict_config::csv::describe_spreadsheet_error;
-use verdict_config::definition::{ListDefinition, ListEntry};
-use verdict_config::{ChangeRejection, Code, ObjectId};
+use verdict_config::csv::quote_excerpt;
+use verdict_config::definition::{ListDefinition, ListEntry, ListRows};
+use verdict_config::matching::{Subject, describe_dead_entry, is_single};
+use verdict_config::{ChangeRejection, Code, Fault, Faults, ObjectId};
 
 use super::Compiler;
 use super::invisible_characters::has_invisible;
@@ -18,14 +19,12 @@ const NAMED_MAX: usize = 5;
 /// Returns why the text of an entry is probably a mistake.
 fn describe_suspicious_value(value: &str) -> Option<String> {
     let value = value.trim();
-    if let Some(damage) = describe_spreadsheet_error(value) {
-        return Some(damage.to_owned());
-    }
     let is_quoted =
         |quote: char| value.len() > 2 && value.starts_with(quote) && value.ends_with(quote);
     let advice = if value.contains(';') {
         "it is one text: write a row for each value, and other spellings of a name into `aliases`"
-    } else if value.starts_with('*') || value.ends_with('*') {
+    } else if (value.starts_with('*') || value.ends_with('*')) && is_single(value, Subject::Domain)
+    {
         "`*` stands for no other characters: write each text that is meant"
     } else if is_quoted('\'') || is_quoted('"') {
         "the quotes belong to the text: write it without them"
@@ -33,6 +32,20 @@ fn describe_suspicious_value(value: &str) -> Option<String> {
         return None;
     };
     Some(advice.to_owned())
+}
+
+/// Returns the message for a value that can never match in this list.
+fn describe_dead_value(id: &ObjectId, value: &str) -> Option<String> {
+    let advice = describe_dead_entry(value, Subject::from_names(&[id.name.as_str()]))?;
+    Some(format!("the entry {} can never match: {advice}", quote_excerpt(value)))
+}
+
+/// Returns the faults of the rows that the last patch of a list has added.
+pub(crate) fn check_newest_rows(id: &ObjectId, rows: &ListRows) -> Faults {
+    let newest = rows.iter().rev().take_while(|row| row.added.revision == rows.revision());
+    let messages =
+        newest.filter(|row| !row.hides).filter_map(|row| describe_dead_value(id, &row.value));
+    messages.take(NAMED_MAX).map(|message| Fault::new(Code::InvalidValue, "add", message)).collect()
 }
 
 /// Returns the first unknown qualifier that resembles a known one, and the known one.
@@ -44,6 +57,8 @@ fn find_misspelt_qualifier(entry: &ListEntry) -> Option<(&str, &'static str)> {
 pub(super) fn doubtful_entries(list: &ListDefinition) -> impl Iterator<Item = (usize, ListEntry)> {
     list.entries.select("doubtful", |entry| {
         describe_suspicious_value(&entry.value).is_some()
+            || describe_dead_entry(&entry.value, Subject::Address).is_some()
+            || describe_dead_entry(&entry.value, Subject::Bin).is_some()
             || find_misspelt_qualifier(entry).is_some()
             || find_in_entry(entry).is_some()
             || has_invisible(entry)
@@ -52,7 +67,21 @@ pub(super) fn doubtful_entries(list: &ListDefinition) -> impl Iterator<Item = (u
 
 /// Returns the finding that blocks the next change of a list.
 fn find_refusal(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
-    find_misspelt(id, list).or_else(|| find_in_list(id, list))
+    find_misspelt(id, list).or_else(|| find_in_list(id, list)).or_else(|| find_dead(id, list))
+}
+
+/// Returns the finding for the first entry that can never match. One such entry must not hold up a
+/// publisher's edition.
+fn find_dead(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
+    if list.is_imported() {
+        return None;
+    }
+    let (at, message) = doubtful_entries(list)
+        .find_map(|(at, entry)| Some((at, describe_dead_value(id, &entry.value)?)))?;
+    Some(ObjectFinding {
+        refusal: Some(ChangeRejection::new(Code::InvalidValue)),
+        ..ObjectFinding::new(id.clone(), "list_suspect", format!("entries[{at}].value"), message)
+    })
 }
 
 /// Returns the finding for the first misspelt qualifier of a list.
@@ -116,6 +145,7 @@ impl Compiler<'_> {
 
 #[cfg(test)]
 mod tests {
+    use verdict_config::definition::RowChange;
     use verdict_config::{ObjectKind, ObjectName};
     use verdict_rules::RuleLimits;
 
@@ -138,12 +168,35 @@ mod tests {
 
     #[test]
     fn entries_that_match_nothing_are_found() {
-        for value in ["Acme; ACME Ltd", "casino*", "*.example.com", "'KP'", "4.11111E+15", "#N/A"] {
+        for value in ["Acme; ACME Ltd", "casino*", "'KP'"] {
             check(&serde_json::json!({ "value": value }), "entries[1].value", false);
+        }
+        for value in ["4.11111E+15", "#N/A", "203.0.113.0/33"] {
+            check(&serde_json::json!({ "value": value }), "entries[1].value", true);
+        }
+        for value in ["*.example.com", "203.0.113.*", "411111*", "1.2.3.400"] {
+            check(&serde_json::json!({ "value": value }), "", false);
         }
         for value in ["Yahoo!", "f*ck", "O'Neill", "#crypto", "1E5", "a|b", "'"] {
             check(&serde_json::json!({ "value": value }), "", false);
         }
+    }
+
+    #[test]
+    fn a_patch_answers_only_for_the_dead_entries_that_it_adds() {
+        let add = |rows: &ListRows, value: &str, revision: u64| {
+            let patch = serde_json::json!({ "add": [{ "value": value }] });
+            let patch = serde_json::from_value(patch).unwrap();
+            let change = RowChange { revision, ..RowChange::default() };
+            rows.patched(&ListDefinition::default(), &patch, change).unwrap().0
+        };
+
+        let rows = add(&ListRows::default(), "203.0.113.256", 1);
+        assert_eq!(check_newest_rows(&list_id("blocked_ip"), &rows).len(), 1);
+        assert!(check_newest_rows(&list_id("versions"), &rows).is_empty());
+
+        let rows = add(&rows, "203.0.113.0/24", 2);
+        assert!(check_newest_rows(&list_id("blocked_ip"), &rows).is_empty());
     }
 
     #[test]
