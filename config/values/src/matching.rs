@@ -107,6 +107,10 @@ pub fn is_single(entry: &str, subject: Subject) -> bool {
 #[must_use]
 pub fn describe_dead_entry(entry: &str, subject: Subject) -> Option<&'static str> {
     let entry = entry.trim();
+    if !entry.is_empty() && entry.chars().all(crate::is_invisible) {
+        return Some("it has only invisible characters: write a value, or remove the entry");
+    }
+
     let as_bin = || (subject == Subject::Bin).then(|| bins::describe_mistake(&canonical(entry)))?;
     describe_spreadsheet_error(entry)
         .or_else(|| networks::describe_mistake(entry, subject == Subject::Address))

@@ -43,9 +43,22 @@ fn describe_dead_value(id: &ObjectId, value: &str) -> Option<String> {
 /// Returns the faults of the rows that the last patch of a list has added.
 pub(crate) fn check_newest_rows(id: &ObjectId, rows: &ListRows) -> Faults {
     let newest = rows.iter().rev().take_while(|row| row.added.revision == rows.revision());
-    let messages =
-        newest.filter(|row| !row.hides).filter_map(|row| describe_dead_value(id, &row.value));
-    messages.take(NAMED_MAX).map(|message| Fault::new(Code::InvalidValue, "add", message)).collect()
+    let added = newest.filter(|row| !row.hides);
+    added.filter_map(|row| check_added(id, &row.to_entry())).take(NAMED_MAX).collect()
+}
+
+/// Returns the fault that the entry would also have in the list's file.
+fn check_added(id: &ObjectId, entry: &ListEntry) -> Option<Fault> {
+    if let Some((name, meant)) = find_misspelt_qualifier(entry) {
+        return Some(Fault::new(Code::UnknownKey, "add", describe_misspelt(name, meant)));
+    }
+    let unwritable = find_in_entry(entry).map(|(_, message)| message.to_owned());
+    let message = unwritable.or_else(|| describe_dead_value(id, &entry.value))?;
+    Some(Fault::new(Code::InvalidValue, "add", message))
+}
+
+fn describe_misspelt(name: &str, meant: &str) -> String {
+    format!("nothing reads the qualifier {name:?}: name it `{meant}`")
 }
 
 /// Returns the first unknown qualifier that resembles a known one, and the known one.
@@ -90,7 +103,7 @@ fn find_misspelt(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> 
         doubtful_entries(list).find(|(_, it)| find_misspelt_qualifier(it).is_some())?;
     let (name, meant) = find_misspelt_qualifier(&entry)?;
     let path = format!("entries[{at}].qualifiers.{name}");
-    let message = format!("nothing reads the qualifier {name:?}: name it `{meant}`");
+    let message = describe_misspelt(name, meant);
     Some(ObjectFinding {
         refusal: Some(ChangeRejection::new(Code::UnknownKey)),
         ..ObjectFinding::new(id.clone(), "list_suspect", path, message)

@@ -108,7 +108,7 @@ pub(super) fn range_keys(entry: &str) -> Option<Vec<String>> {
     Some(networks.map(to_key).collect())
 }
 
-/// Tries the networks around an address, for each prefix length whose bit is set.
+/// Tries the networks around an address or a network, for each prefix length whose bit is set.
 pub(super) fn find(
     value: &str,
     v4_lengths: u128,
@@ -118,11 +118,13 @@ pub(super) fn find(
     if v4_lengths == 0 && v6_lengths == 0 {
         return false;
     }
-    let Ok(address) = value.parse::<IpAddr>() else { return false };
+    let narrowest = value.parse::<IpAddr>().ok().map(IpNet::from).or_else(|| parse_subnet(value));
+    let Some(narrowest) = narrowest else { return false };
+    let address = narrowest.addr();
     let lengths = if address.is_ipv4() { v4_lengths } else { v6_lengths };
 
     let mut key = String::new();
-    let used = (0..IpNet::from(address).max_prefix_len()).filter(|bits| (lengths >> bits) & 1 == 1);
+    let used = (0..narrowest.prefix_len()).filter(|bits| (lengths >> bits) & 1 == 1);
     used.rev().filter_map(|bits| IpNet::new(address, bits).ok()).any(|network| {
         key.clear();
         write!(key, "{}", network.trunc()).is_ok() && has_key(&key)
