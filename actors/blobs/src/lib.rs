@@ -46,7 +46,7 @@ pub const FILES_MAX: usize = 256;
 /// Maximum size of a model folder in bytes.
 pub const FOLDER_BYTES_MAX: u64 = 2 << 30;
 /// Maximum size of an object's value in bytes.
-pub const OBJECT_BYTES_MAX: u64 = 32 << 20;
+pub const OBJECT_BYTES_MAX: u64 = verdict_consensus::STORED_BYTES_MAX;
 /// How long the store keeps a blob that nothing references.
 pub const UNREFERENCED_RETENTION: Duration = Duration::from_secs(3_600);
 

@@ -326,7 +326,7 @@ impl Settings {
             ("node.drain_delay_ms", self.node.drain_delay_ms, 0, 600_000),
             ("node.drain_timeout_ms", self.node.drain_timeout_ms, 100, 600_000),
             ("http.body_bytes_max", http.body_bytes_max as u64, 1 << 10, 64 << 20),
-            ("http.change_body_bytes_max", http.change_body_bytes_max as u64, 1 << 10, 64 << 20),
+            ("http.change_body_bytes_max", http.change_body_bytes_max as u64, 1 << 10, 256 << 20),
             ("http.model_body_bytes_max", http.model_body_bytes_max as u64, 1 << 10, 16 << 30),
             ("http.header_read_timeout_ms", http.header_read_timeout_ms, 100, 60_000),
             ("http.idle_timeout_ms", http.idle_timeout_ms, 100, 3_600_000),

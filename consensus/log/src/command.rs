@@ -18,7 +18,7 @@ pub const CHANGES_MAX: usize = 1_000;
 /// The most bytes of all inline values of a change set together.
 pub const BODY_BYTES_MAX: usize = 8 << 20;
 /// The most bytes of all blobs of a change set together.
-pub const STORED_BYTES_MAX: u64 = 32 << 20;
+pub const STORED_BYTES_MAX: u64 = 128 << 20;
 /// The longest value in bytes that the log stores inline. A longer one is a blob in the nodes'
 /// stores, and the log holds its hash.
 pub const INLINE_BYTES_MAX: usize = 32 << 10;

@@ -50,7 +50,7 @@ pub use particulars::link_dismissals;
 /// Minimum score of a match.
 pub const MATCH_FROM: f64 = 0.70;
 /// Maximum number of entries of a name list.
-pub const NAMES_MAX: usize = 250_000;
+pub const NAMES_MAX: usize = 500_000;
 /// Maximum length of an entry's name in bytes.
 pub const NAME_BYTES_MAX: usize = 512;
 /// Maximum number of candidates that a look-up scores.

@@ -381,12 +381,17 @@ impl Gateway {
     }
 
     /// Returns the time that the handler of a route may take.
-    fn deadline(&self, route: &Route) -> Duration {
+    fn deadline(&self, route: &Route, headers: &HeaderMap) -> Duration {
         let of_request = Duration::from_millis(self.services.http.request_timeout_ms);
         match route.deadline {
             Deadline::Request => of_request,
             // All reachable nodes may have to load a model before the change is proposed.
-            Deadline::Activation => of_request + self.services.activation_wait,
+            // A long list or table gets a second more for each MiB.
+            Deadline::Activation => {
+                let bytes = body::announced(headers).unwrap_or_default();
+                let bytes = bytes.min(self.services.http.change_body_bytes_max as u64);
+                of_request + self.services.activation_wait + Duration::from_secs(bytes >> 20)
+            }
             Deadline::Upload => MODEL_UPLOAD_TIMEOUT,
         }
     }
@@ -413,7 +418,7 @@ impl Gateway {
         }
         let context = RequestContext { caller, reader: Arc::clone(&endpoint.reader) };
         request.extensions_mut().insert(context);
-        let deadline = self.deadline(endpoint.route);
+        let deadline = self.deadline(endpoint.route, request.headers());
         let is_inline = is_inline(endpoint.route, request.headers());
         let handling =
             broken_text::handle(endpoint, Arc::clone(&self.services), std::mem::take(request));

@@ -19,7 +19,7 @@ use crate::model::{ModelFile, ModelObject};
 use crate::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
 /// Maximum size of a catalogue file, in bytes. The blob store limits model files.
-pub const FILE_BYTES_MAX: usize = 64 << 20;
+pub const FILE_BYTES_MAX: usize = 128 << 20;
 
 /// One object and the file that defines it (for a model: its folder).
 #[derive(Debug, Clone, PartialEq)]

@@ -69,7 +69,7 @@ impl Default for HttpSettings {
             cors_origins: vec!["*".to_owned()],
             hosts: Vec::new(),
             body_bytes_max: 2 << 20,
-            change_body_bytes_max: 32 << 20,
+            change_body_bytes_max: 128 << 20,
             model_body_bytes_max: 1 << 30,
             header_read_timeout_ms: 5_000,
             idle_timeout_ms: 75_000,

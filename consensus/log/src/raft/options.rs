@@ -7,6 +7,7 @@ use verdict_config::TimestampMs;
 
 use super::blobs::BlobLoader;
 use crate::catalogue::Limits;
+use crate::command::STORED_BYTES_MAX;
 use crate::durable::{EngineOpener, open_sled};
 use crate::election::{APPEND_TIMEOUT_MAX, Timeouts};
 use crate::error::LogError;
@@ -95,7 +96,7 @@ impl RaftLogOptions {
             snapshot_bytes: 64 << 20,
             entries_kept: 1_000,
             queue_max: 4_096,
-            queue_bytes_max: 64 << 20,
+            queue_bytes_max: (64 << 20) + STORED_BYTES_MAX as usize,
             batch_max: 512,
             batch_bytes: 1 << 20,
             timeout: Duration::from_secs(8),

@@ -276,7 +276,12 @@ impl RaftLog {
         term: Option<u64>,
     ) -> Result<oneshot::Receiver<Result<Applied, ProposeError>>, ProposeError> {
         let change_set = change_set.normalised().map_err(ChangeRejected::Invalid)?;
-        let until = Instant::now() + self.core.options.timeout;
+
+        // The leader compiles a long list or table before it appends the change.
+        let blobs = change_set.changes.iter().filter_map(|change| change.blob);
+        let mebibytes = blobs.map(|blob| blob.bytes).sum::<u64>() >> 20;
+        let until = Instant::now() + self.core.options.timeout + Duration::from_secs(mebibytes);
+
         let proof = author.proof.clone();
         let command = proposal_without_time(change_set, author);
         let forwarded = false;

@@ -16,7 +16,7 @@ use crate::output::{Colour, Output};
 use crate::{Failure, data, error_text};
 
 /// Maximum size of a response in bytes.
-const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 
 /// Maximum size of an error response in place of a stream.
 const PROBLEM_BYTES_MAX: u64 = 10 << 20;

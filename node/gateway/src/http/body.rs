@@ -149,7 +149,7 @@ pub(super) fn is_small(headers: &HeaderMap) -> bool {
     announced(headers).is_some_and(|length| length <= SMALL_BYTES_MAX)
 }
 
-fn announced(headers: &HeaderMap) -> Option<u64> {
+pub(super) fn announced(headers: &HeaderMap) -> Option<u64> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
