@@ -130,6 +130,12 @@ impl<K: Ord, V> OrderedMap<K, V> {
         Cursor::after(&self.root, below).forward()
     }
 
+    /// Returns the number of entries for which `below` is true, in logarithmic time. `below` must
+    /// be true for a prefix of the keys.
+    pub fn count_by(&self, below: impl Fn(&K) -> bool) -> usize {
+        self.root.count_below(&below)
+    }
+
     /// Returns the entries before `end` (exclusive), in reverse key order.
     pub fn range_before<'map>(
         &'map self,
@@ -201,6 +207,7 @@ mod tests {
             prop_assert_eq!(ours.len(), theirs.len());
             prop_assert!(ours.iter().eq(theirs.iter()));
             prop_assert_eq!(ours.get(&probe), theirs.get(&probe));
+            prop_assert_eq!(ours.count_by(|key| *key < probe), theirs.range(..probe).count());
             prop_assert!(ours.range_from(&probe).eq(theirs.range(probe..)));
             prop_assert!(ours.range_before(&probe).eq(theirs.range(..probe).rev()));
         }
@@ -240,7 +247,7 @@ mod tests {
     fn a_large_map_stays_shallow_and_in_order() {
         let mut map = OrderedMap::default();
         (0..50_000u32).for_each(|key| map.insert(key.wrapping_mul(2_654_435_761), key));
-        assert_eq!(map.len(), 50_000);
+        assert_eq!((map.len(), map.count_by(|_| true)), (50_000, 50_000));
         assert!(map.iter().zip(map.iter().skip(1)).all(|((a, _), (b, _))| a < b));
         let older = map.clone();
         map.insert(7, 7);

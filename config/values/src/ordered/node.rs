@@ -21,6 +21,8 @@ pub enum Node<K, V> {
 #[derive(Debug)]
 pub struct Child<K, V> {
     first: K,
+    /// The number of entries in and below the node.
+    count: usize,
     pub node: Arc<Node<K, V>>,
 }
 
@@ -34,18 +36,19 @@ pub struct Inserted<K, V> {
 
 impl<K: Clone, V> Clone for Child<K, V> {
     fn clone(&self) -> Self {
-        Self { first: self.first.clone(), node: Arc::clone(&self.node) }
+        Self { first: self.first.clone(), count: self.count, node: Arc::clone(&self.node) }
     }
 }
 
 impl<K: Ord + Clone, V> Child<K, V> {
     /// Returns `None` for a node without entries.
     fn new(node: Arc<Node<K, V>>) -> Option<Self> {
-        Some(Self { first: node.first_key()?.clone(), node })
+        Some(Self { first: node.first_key()?.clone(), count: node.count(), node })
     }
 
-    /// Updates the first key.
+    /// Updates the first key and the number of entries.
     fn refresh(&mut self) {
+        self.count = self.node.count();
         if let Some(first) = self.node.first_key()
             && *first != self.first
         {
@@ -61,6 +64,22 @@ impl<K, V> Node<K, V> {
             Self::Leaf(entries) => entries.len(),
             Self::Branch(children) => children.len(),
         }
+    }
+
+    fn count(&self) -> usize {
+        match self {
+            Self::Leaf(entries) => entries.len(),
+            Self::Branch(children) => children.iter().map(|child| child.count).sum(),
+        }
+    }
+
+    /// Returns the number of entries whose keys are `below`.
+    pub fn count_below(&self, below: &impl Fn(&K) -> bool) -> usize {
+        let index = self.child_index(below);
+        let Self::Branch(children) = self else { return index };
+
+        let before: usize = children.iter().take(index).map(|child| child.count).sum();
+        before + children.get(index).map_or(0, |child| child.node.count_below(below))
     }
 
     /// Returns the lowest key.
