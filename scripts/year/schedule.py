@@ -12,6 +12,7 @@ from . import (
     checks,
     drafts,
     events,
+    flood,
     imports,
     incidents,
     learning,
@@ -68,6 +69,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (12, day % 7 == 2, team.release),
         (12, day % 10 == 4, team.edit_rules),
         (12, is_after(0.2), shadow_mode.launch_payouts),
+        (12, is_after(0.2), flood.plan_flood(days)),
         (12, is_after(0.35), mistakes.publish_mistake),
         (18, is_after(0.35), mistakes.roll_back),
         # On a later day, this would also undo a promotion of the learning loop.

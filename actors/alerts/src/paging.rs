@@ -81,7 +81,7 @@ pub static PAGE_RULES: [PageRule; 9] = [
     },
     PageRule {
         name: "cases_full",
-        action: "Make room for cases, as the summary says.",
+        action: "Stop the flood, and run `verdict cases close` for the queue.",
         delay: Delay::Seconds(0),
         is_outage: false,
     },

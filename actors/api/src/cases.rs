@@ -254,6 +254,9 @@ pub struct Backlog {
     pub overdue: u64,
     /// The earliest due time.
     pub first_due_at: Option<TimestampMs>,
+    /// The used part of the queue's share of memory, in percent. From 100, decisions wait for their cases.
+    #[serde(default)]
+    pub share_used_percent: u64,
 }
 
 /// The backlog of a queue, and its work in a period.
@@ -402,6 +405,48 @@ pub struct OpenedCases {
     pub not_found: Vec<String>,
 }
 
+/// The request to close a queue's cases without a label. A case must pass every given filter.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct CloseCases {
+    /// The least time since the case's opening and its newest decision, such as `14d`.
+    pub older_than: Option<DurationMs>,
+    /// The time from which all its decisions were made.
+    pub since: Option<TimestampMs>,
+    /// The time before which all its decisions were made.
+    pub until: Option<TimestampMs>,
+    /// Its flow.
+    pub flow: Option<String>,
+    /// Its `pattern`, which cases with the same reason codes share.
+    pub pattern: Option<String>,
+    /// Its highest expected loss.
+    #[schemars(range(min = 0, max = 9_007_199_254_740_991_u64))]
+    pub expected_loss_max: Option<u64>,
+    /// The reason, for the audit. Only a dry run needs none. Leave personal data out.
+    #[schemars(length(max = 200))]
+    pub why: String,
+    /// Whether to count the cases, and close none.
+    pub dry_run: bool,
+    /// `next` of the previous response.
+    pub cursor: Option<String>,
+}
+
+/// The cases of one page that passed the filters.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ClosedCases {
+    /// Those that are closed, or that a dry run would close.
+    pub closed: u64,
+    /// Those that stay open for a sanctions hit, or a link to a terminated unit.
+    pub kept_with_hit: u64,
+    /// Those that stay open because somebody holds them, or has assigned, escalated, reviewed or
+    /// reopened them.
+    pub kept_in_review: u64,
+    /// Those that stay open because a random sample or a rollout needs their `code`.
+    pub kept_sampled: u64,
+    /// The `cursor` with which to repeat the request; `null` after the last page.
+    pub next: Option<String>,
+}
+
 /// The request for a lease.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -520,6 +565,19 @@ pub const OPEN_CASES: Typed<QueueParameters, OpenCases, OpenedCases> = of_cases(
 .parameters()
 .body()
 .returns("What became of the decisions.");
+
+/// The closing of cases in bulk.
+pub const CLOSE_CASES: Typed<QueueParameters, CloseCases, ClosedCases> = of_cases(
+    Route::post(
+        "/v1/queues/{key}/close",
+        "close_cases",
+        "Closes a page of the cases that pass a filter, without a label.",
+    ),
+    Role::Editor,
+)
+.parameters()
+.body()
+.returns("The numbers of closed and kept cases, and the cursor of the next page.");
 
 /// The next case.
 pub const NEXT_CASE: Typed<(), NextRequest, NextCase> = of_cases(

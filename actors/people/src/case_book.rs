@@ -2,6 +2,7 @@
 
 pub(crate) mod aside;
 mod audits;
+pub(crate) mod closing;
 mod differences;
 pub(crate) mod feeds;
 pub(crate) mod hits;
@@ -9,6 +10,7 @@ mod lapses;
 pub(crate) mod notes;
 mod reopenings;
 mod samples;
+pub(crate) mod shares;
 pub(crate) mod terminations;
 pub(crate) mod work;
 
@@ -26,6 +28,7 @@ use verdict_records::followers::Cursors;
 
 use self::aside::Aside;
 pub(crate) use self::reopenings::StreamItem;
+use self::shares::{Budget, QueuePart, memory_of};
 use self::work::Claim;
 
 const HEAD: &str = "case/head";
@@ -59,8 +62,19 @@ pub(crate) struct Head {
     pub listed: u64,
     /// The sequence up to which each webhook has them.
     pub delivered: BTreeMap<String, u64>,
-    /// The sequence up to which they are dropped.
+    /// The sequence up to which they are dropped: in all flows by fc2ac888, and in each flow since.
     pub dropped: u64,
+    pub dropped_by_flow: BTreeMap<String, u64>,
+    /// The number of the last case that fc2ac888 opened, which stored no `sanctions_hit`.
+    pub unmarked_until: Option<u64>,
+}
+
+impl Head {
+    /// Returns the newest sequence that is dropped among some flows.
+    pub fn last_dropped(&self, is_wanted: impl Fn(&str) -> bool) -> u64 {
+        let wanted = self.dropped_by_flow.iter().filter(|(flow, _)| is_wanted(flow));
+        wanted.map(|(_, sequence)| *sequence).fold(self.dropped, u64::max)
+    }
 }
 
 /// How far the decisions of a flow have been read for its queue.
@@ -140,6 +154,8 @@ pub(crate) enum Index {
     Stream,
     Resolved,
     Pattern,
+    /// In place of `Pattern`, the cases that a person has closed in bulk, by number, in one group.
+    Closed,
     /// All cases by number, in one group.
     Opened,
     /// The cases of the random sample by flow, with and without a resolution.
@@ -160,6 +176,9 @@ pub(crate) struct Book {
     stored: OrderedMap<String, Arc<[u8]>>,
     index: OrderedMap<Key, Option<Arc<Claim>>>,
     writes: BTreeMap<String, Option<Arc<[u8]>>>,
+    /// The memory of the cases in each part of each queue.
+    usage: OrderedMap<(QueuePart, String), usize>,
+    budget: Budget,
     pub head: Head,
     /// The bytes of all checkpoints when the book last followed them.
     pub bytes: usize,
@@ -223,7 +242,10 @@ fn keys_of(case: &Case) -> Vec<Key> {
         Some(sequence) => keys.extend([
             key(Index::Stream, "", sequence),
             key(Index::Resolved, &lane, sequence),
-            key(Index::Pattern, &format!("{flow}/{}", case.pattern), sequence),
+            match closing::is_closed(case) {
+                true => key(Index::Closed, "", case.id.cast_signed()),
+                false => key(Index::Pattern, &format!("{flow}/{}", case.pattern), sequence),
+            },
         ]),
         None => keys.extend([
             key(Index::Due, &lane, case.due_at.0),
@@ -239,22 +261,41 @@ fn claim_of(case: &Case) -> Option<Arc<Claim>> {
 }
 
 impl Book {
+    pub fn new(budget: Budget) -> Self {
+        Self { budget, ..Self::default() }
+    }
+
     /// Brings the indexes up to the committed checkpoints. It reads only those that differ.
     pub fn follow(&mut self, (stored, bytes): (&OrderedMap<String, Arc<[u8]>>, usize)) {
         let before = std::mem::replace(&mut self.stored, stored.clone());
         for changed in stored.changed_since(&before, |old, new| old == new) {
-            self.reindex(parse(changed.before).as_ref(), parse(changed.after).as_ref());
+            self.remove_from_indexes(changed.before);
+            if let Some((case, json)) = parse::<Case>(changed.after).zip(changed.after) {
+                self.add_to_indexes(&case, json.len());
+            }
         }
         (self.head, self.bytes) = (parse(self.stored_head()).unwrap_or_default(), bytes);
     }
 
-    fn reindex(&mut self, before: Option<&Case>, after: Option<&Case>) {
-        for key in before.into_iter().flat_map(keys_of) {
-            self.index.remove(&key);
-        }
-        let claim = after.and_then(claim_of);
-        for key in after.into_iter().flat_map(keys_of) {
+    fn add_to_indexes(&mut self, case: &Case, json_bytes: usize) {
+        let keys = keys_of(case);
+        let bytes = memory_of(json_bytes, keys.len());
+        self.count_usage(case, |used| used + bytes);
+
+        let claim = claim_of(case);
+        for key in keys {
             self.index.insert(key, claim.clone());
+        }
+    }
+
+    fn remove_from_indexes(&mut self, stored: Option<&Arc<[u8]>>) {
+        let Some((case, json)) = parse::<Case>(stored).zip(stored) else { return };
+        let keys = keys_of(&case);
+        let bytes = memory_of(json.len(), keys.len());
+        self.count_usage(&case, |used| used.saturating_sub(bytes));
+
+        for key in &keys {
+            self.index.remove(key);
         }
     }
 
@@ -285,12 +326,16 @@ impl Book {
     }
 
     pub fn put(&mut self, case: &Case) {
-        self.reindex(self.case(case.id).as_ref(), Some(case));
-        self.write(name_of(case.id), case);
+        let name = name_of(case.id);
+        self.remove_from_indexes(self.stored.get(&name).cloned().as_ref());
+        self.write(name.clone(), case);
+
+        let json_bytes = self.stored.get(&name).map_or(0, |json| json.len());
+        self.add_to_indexes(case, json_bytes);
     }
 
     pub fn remove(&mut self, id: u64) {
-        self.reindex(self.case(id).as_ref(), None);
+        self.remove_from_indexes(self.stored.get(&name_of(id)).cloned().as_ref());
         self.stored.remove(&name_of(id));
         self.writes.insert(name_of(id), None);
         for kind in [Aside::Outcomes, Aside::Lists] {
@@ -335,6 +380,12 @@ impl Book {
             self.index.range_by(move |key| (key.0, &*key.1, key.2) < (index, group, from));
         let entries = entries.take_while(move |(key, _)| key.0 == index && &*key.1 == group);
         entries.map(|(key, claim)| (key.2, key.3, claim.as_deref()))
+    }
+
+    /// Returns the number of a group's cases up to a rank, without reading them.
+    pub fn count_until(&self, (index, group): (Index, &str), last: i64) -> usize {
+        let before = self.index.count_by(|key| (key.0, &*key.1) < (index, group));
+        self.index.count_by(|key| (key.0, &*key.1, key.2) <= (index, group, last)) - before
     }
 
     /// Iterates backwards over a group below a rank: rank and case.

@@ -8,6 +8,7 @@
 //! The book has ids and hashes only. A node in the flow's regions joins it with the records.
 
 pub(crate) mod accuracy;
+mod closing;
 mod context;
 pub(crate) mod delivery;
 pub(crate) mod differences;
@@ -109,6 +110,7 @@ impl People {
             book.head.cluster_id = self.log().cluster_id().to_owned();
             book.head.last_id = book.head.last_id.next_multiple_of(ID_STEP);
         }
+        book.head.unmarked_until.get_or_insert(book.head.last_id);
         let result = change(&mut book)?;
         let Some(writes) = book.into_writes() else { return Ok(result) };
         match self.log().write_checkpoints(term, before.as_deref(), writes).await {

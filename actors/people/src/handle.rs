@@ -7,7 +7,8 @@ use verdict_cluster::{Cluster, Feature};
 use verdict_config::settings::Settings;
 use verdict_records::Records;
 
-use crate::case_book::Cases;
+use crate::case_book::shares::Budget;
+use crate::case_book::{Book, Cases};
 use crate::draft_locks::DraftLocks;
 use crate::identity_provider::Provider;
 
@@ -33,9 +34,10 @@ impl People {
     /// Creates the handle.
     #[must_use]
     pub fn new(records: Records, provider: Option<Arc<Provider>>, settings: &Settings) -> Self {
+        let book = Book::new(Budget::of_memory(settings.usable_memory_bytes()));
         Self {
             records,
-            cases: Arc::default(),
+            cases: Arc::new(Cases { book: Arc::new(book.into()), ..Cases::default() }),
             drafting: Arc::default(),
             flags_strict: settings.flags.strict,
             provider,

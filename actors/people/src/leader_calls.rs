@@ -42,6 +42,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
     (&api::GET_QUEUE.route, |it| Box::pin(it.get_queue())),
     (&api::LIST_CASES.route, |it| Box::pin(it.list_cases())),
     (&api::OPEN_CASES.route, |it| Box::pin(it.open_cases())),
+    (&api::CLOSE_CASES.route, |it| Box::pin(it.close_cases())),
     (&api::NEXT_CASE.route, |it| Box::pin(it.next_case())),
     (&api::GET_CASE.route, |it| Box::pin(it.get_case())),
     (&api::CASE_CONTEXT.route, |it| Box::pin(it.similar_cases())),
@@ -75,6 +76,7 @@ const HANDLERS: &[(&Route, Handler)] = &[
 const LONG_ROUTES: &[&Route] = &[
     &api::LIST_CASES.route,
     &api::OPEN_CASES.route,
+    &api::CLOSE_CASES.route,
     &api::LIST_SCREENINGS.route,
     &api::TERMINATE_UNIT.route,
     &api::REINSTATE_UNIT.route,

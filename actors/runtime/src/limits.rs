@@ -36,8 +36,10 @@ impl Limit {
         Self::new("experiment_rows", "Raise experiments.rows_max, or add nodes.");
     pub const EXPERIMENT_BYTES: Self =
         Self::new("experiment_bytes", "Raise experiments.rows_bytes_max, or add nodes.");
-    pub const CASE_BYTES: Self =
-        Self::new("case_bytes", "Resolve cases, and check that webhooks arrive.");
+    pub const CASE_BYTES: Self = Self::new(
+        "case_bytes",
+        "Close cases of the fullest queue, and check that webhooks arrive.",
+    );
     pub const MONITORED_UNITS: Self =
         Self::new("monitored_units", "Set review.idle, or split the flow.");
     pub const ERASURES: Self = Self::new("erasures", "Keep records for fewer days.");

@@ -1,6 +1,7 @@
 //! The commands `cases` and `stream`.
 
 mod accuracy;
+mod closing;
 mod opening;
 mod tables;
 
@@ -133,6 +134,9 @@ enum CaseCommand {
     /// Open cases for the decisions of a search or of a recall, or for those that were skipped.
     #[command(after_help = opening::HELP)]
     Open(Box<opening::OpenArgs>),
+    /// Close many cases by a filter or their age, without a label.
+    #[command(after_help = closing::HELP)]
+    Close(Box<closing::CloseArgs>),
 }
 
 fn hit_choice(text: &str) -> Result<api::HitChoice, &'static str> {
@@ -158,6 +162,7 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
 
     let step = match &arguments.command {
         C::Open(arguments) => return opening::run(arguments, client, output),
+        C::Close(arguments) => return closing::run(arguments, client, output),
         C::Queues => {
             let response = call_route(client, api::LIST_QUEUES.call(&()))?;
             return response.show(output, |list| tables::backlogs(&list.queues, output));

@@ -14,6 +14,8 @@ pub(crate) enum Aside {
     Outcomes,
     /// The same for those that are not in their list.
     Lists,
+    /// Sanctions hits that got their case ahead of their flow's cursor, by id. The note is empty.
+    Early,
 }
 
 impl Aside {
@@ -22,6 +24,7 @@ impl Aside {
             Self::Decisions => "decisions",
             Self::Outcomes => "outcomes",
             Self::Lists => "lists",
+            Self::Early => "early",
         }
     }
 
@@ -65,10 +68,28 @@ impl Book {
 
     /// Sets a decision aside, unless it has a case or may have had one that is dropped.
     pub fn skip(&mut self, id: DecisionId, queue: &str, flow: &str) {
-        let dropped_until = TimestampMs(self.head.dropped.cast_signed());
+        let dropped_until =
+            TimestampMs(self.head.last_dropped(|other| other == flow).cast_signed());
         if id.at() > dropped_until && !self.has_case(id) {
             self.set_aside(Aside::Decisions, &id.to_string(), &format!("{queue}/{flow}"));
         }
+    }
+
+    /// Notes that a decision gets its case early. Returns whether that is new.
+    pub fn mark_early(&mut self, id: DecisionId) -> bool {
+        let key = id.to_string();
+        let is_new = self.aside_note(Aside::Early, &key).is_none();
+        self.set_aside(Aside::Early, &key, "");
+        is_new
+    }
+
+    /// Returns whether a decision has had its case early, and removes that note. The case itself
+    /// may be resolved and dropped by now.
+    pub fn take_early(&mut self, id: DecisionId) -> bool {
+        let key = id.to_string();
+        let is_early = self.aside_note(Aside::Early, &key).is_some();
+        self.clear_aside(Aside::Early, &key);
+        is_early
     }
 
     /// Iterates over the decisions that lack their case, oldest first.

@@ -142,8 +142,11 @@ impl Book {
                     self.update_feed(name, |feed| feed.lost_at = Some(now));
                 }
             }
+            if let Some(case) = self.case(id) {
+                let dropped = self.head.dropped_by_flow.entry(case.flow).or_default();
+                *dropped = sequence.cast_unsigned().max(*dropped);
+            }
             self.remove(id);
-            self.head.dropped = sequence.cast_unsigned();
         }
     }
 }
@@ -198,9 +201,9 @@ mod tests {
         let lost = |book: &Book| Vec::from_iter(book.feeds().into_iter().map(|it| it.1.lost_at));
 
         book.drop_resolved(&oldest, 0, now);
-        assert_eq!((book.head.dropped, lost(&book)), (100, vec![None, None]));
+        assert_eq!((book.head.last_dropped(|_| true), lost(&book)), (100, vec![None, None]));
         book.drop_resolved(&oldest[1..], 250, now);
-        assert_eq!((book.head.dropped, lost(&book)), (200, vec![None, Some(now)]));
+        assert_eq!((book.head.last_dropped(|_| true), lost(&book)), (200, vec![None, Some(now)]));
         assert!(book.case(2).is_none() && book.case(3).is_some());
     }
 }

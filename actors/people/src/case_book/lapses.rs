@@ -2,9 +2,8 @@
 //!
 //! Nobody has asked for such a queue, so its cases must not pile up. A sanctions hit waits for a person.
 
-use verdict_api::{Case, CaseState, Lease, Review};
+use verdict_api::{Case, CaseState};
 use verdict_config::TimestampMs;
-use verdict_config::definition::ReviewLabel;
 use verdict_journal::DecisionId;
 
 use super::{Book, Index};
@@ -14,6 +13,11 @@ const REVIEWER: &str = "service:cases";
 const REASON: &str = "expired";
 
 impl Book {
+    /// Returns whether a case would show its sanctions hit in `sanctions_hit`.
+    fn is_marked(&self, id: u64) -> bool {
+        self.head.unmarked_until.is_none_or(|last| id > last)
+    }
+
     fn may_lapse(&self, case: &Case, before: TimestampMs) -> bool {
         let decisions = case.decisions.iter().flat_map(|id| id.parse::<DecisionId>());
         let mut times = decisions.map(|id| id.at()).chain([case.opened_at]);
@@ -25,7 +29,8 @@ impl Book {
     /// decision after `before`.
     pub fn lapsed<'b>(&'b self, lane: &'b str, before: TimestampMs) -> impl Iterator<Item = u64> {
         let waiting = self.ascending((Index::Due, lane), i64::MIN);
-        let cases = waiting.filter_map(|(_, id, _)| self.case(id));
+        let marked = waiting.filter(|(_, id, _)| self.is_marked(*id));
+        let cases = marked.filter_map(|(_, id, _)| self.case(id));
         // The queue has one `due`, so this is the order of their opening.
         let old = cases.take_while(move |case| case.opened_at <= before);
         old.filter(move |case| self.may_lapse(case, before)).map(|case| case.id)
@@ -33,40 +38,20 @@ impl Book {
 
     /// Resolves a lapsed case without a label, unless a reviewer holds it or it has changed.
     pub fn close_lapsed(&mut self, id: u64, before: TimestampMs, now: TimestampMs) {
-        let Some(mut case) = self.case(id) else { return };
+        let Some(case) = self.case(id) else { return };
         let is_held = case.lease.as_ref().is_some_and(|lease| now < lease.until);
-        if is_held || !self.may_lapse(&case, before) {
+        if is_held || !self.is_marked(id) || !self.may_lapse(&case, before) {
             return;
         }
 
-        let lease = Lease {
-            id: REASON.to_owned(),
-            reviewer: REVIEWER.to_owned(),
-            since: now,
-            until: now,
-            decisions: case.decisions.len() as u32,
-        };
-        case.reviews.push(Review {
-            lease,
-            reason: REASON.to_owned(),
-            label: ReviewLabel::Unknown,
-            list: None,
-            dismissed: None,
-            code: None,
-            at: now,
-        });
-        case.lease = None;
-        case.assignee = None;
-        case.state = CaseState::Resolved;
-        case.sequence = Some(self.advance_sequence(now));
-        self.put(&case);
+        self.close(case, REVIEWER, REASON, now);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use verdict_actors::reviews::Reviewable;
-    use verdict_config::definition::QueueDefinition;
+    use verdict_config::definition::{QueueDefinition, ReviewLabel};
 
     use super::*;
 

@@ -178,6 +178,16 @@ impl Book {
         cases.find(|case| lanes.contains(&format!("{}/{}", case.queue, case.flow)))
     }
 
+    /// Returns the number of cases in some lanes that a reviewer holds.
+    pub fn count_held(&self, lanes: &[String], now: TimestampMs) -> usize {
+        let held = self.all(Index::Lease).filter(|key| {
+            let claim = self.index.get(key).and_then(Option::as_deref);
+            claim.is_some_and(|claim| claim.holder(now).is_some())
+        });
+        let cases = held.filter_map(|key| self.case(key.3));
+        cases.filter(|case| lanes.contains(&format!("{}/{}", case.queue, case.flow))).count()
+    }
+
     /// Leases a case, or extends the reviewer's lease.
     pub fn take(
         &mut self,

@@ -34,6 +34,7 @@ use super::reopening::remove_list_entries;
 use super::screening::{Question, ask_about};
 use crate::People;
 use crate::case_book::aside::Aside;
+use crate::case_book::closing::is_closed;
 use crate::case_book::{Book, Head, StreamItem};
 use crate::handle::{Agent, Leader};
 
@@ -46,6 +47,8 @@ const ASIDE_RETRY: Duration = Duration::from_secs(60);
 const ASIDE_MS_MAX: i64 = 7 * DAY_MS;
 /// The most expired entries that one listing removes.
 const SWEPT_MAX: usize = 1_000;
+/// The most closed cases that one batch passes over.
+const IDLE_MAX: usize = 2_000;
 /// The time before a loss of records whose resolutions are recorded again.
 const REPEATED_MS: u64 = DAY_MS.unsigned_abs();
 
@@ -195,9 +198,16 @@ async fn deliver_batch(
     let stored = *receiver.cursor(&mut book.head);
     *done = stored.max(*done);
 
-    let mut items: Vec<StreamItem> = book.stream_after(*done).take(BATCH_MAX).collect();
+    // Cases that were closed in bulk have no label and no listing, and must not delay those that have.
+    let is_idle = |item: &StreamItem| {
+        !matches!(receiver, Receiver::Webhook(_)) && !item.is_reopening && is_closed(&item.case)
+    };
+    let idle = book.stream_after(*done).take(IDLE_MAX).take_while(is_idle).last();
+    let start = idle.map_or(*done, |item| item.sequence);
+
+    let mut items: Vec<StreamItem> = book.stream_after(start).take(BATCH_MAX).collect();
     let is_full = items.len() == BATCH_MAX;
-    let end = items.last().map_or(*done, |item| item.sequence);
+    let end = items.last().map_or(start, |item| item.sequence);
     // A target without `events` reads every event as a resolution.
     if matches!(receiver, Receiver::Webhook(_)) {
         items.retain(|item| !item.is_reopening);

@@ -11,10 +11,11 @@ use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
-use super::intake::{check_room, look_up};
+use super::intake::{check_share, look_up};
 use super::queue_of;
 use super::upkeep::drop_erased;
 use crate::People;
+use crate::case_book::shares::QueuePart;
 use crate::handle::{Agent, Leader};
 
 pub(crate) struct OpenDifferences(Handle);
@@ -61,7 +62,7 @@ impl OpenDifferences {
         let book = leader.cluster.book().await?;
         let ids = decisions.into_iter().map(DecisionId);
         let new: BTreeSet<DecisionId> = ids.filter(|id| !book.has_asked_for_code(*id)).collect();
-        if new.is_empty() || check_room(&book).is_err() {
+        if new.is_empty() || check_share(&book, QueuePart::Ordinary, &queue.queue).is_err() {
             return Ok(());
         }
 

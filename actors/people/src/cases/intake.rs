@@ -21,17 +21,18 @@ use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, Log, Object};
 use verdict_journal::{Cursor, DecisionId, Place, Progress};
-use verdict_records::followers::{CASES, Readable};
+use verdict_records::followers::{CASES, Cursors, Readable};
 use verdict_supervision::clock;
 
 use super::queue_of;
 use super::upkeep::drop_erased;
 use crate::People;
+use crate::case_book::shares::QueuePart;
 use crate::case_book::{Book, Intake};
 use crate::handle::{Agent, Incoming, Leader};
 
-/// The bytes from which no case opens. The rest is for the reviews of the open ones.
-pub(super) const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
+/// The stored bytes from which no case opens in any queue. The rest is for reviews.
+pub(super) const STORED_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 8 * 7;
 /// The time after which a cursor is committed without a new case.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// The time without a new record after which the duty sleeps, if no flow names a queue. It then
@@ -181,10 +182,31 @@ where
     found
 }
 
+/// Checks that the log has room for further cases, and for notes on units.
 pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
-    let detail = "There is no room for more cases (limit case_bytes): resolve some, and check that webhooks arrive.";
+    let detail = "There is no room for more cases in any queue (limit case_bytes): check that webhooks \
+                  arrive, and close cases with `verdict cases close`.";
     let full = || ClusterError::new(Code::LimitExceeded, detail, false);
-    (book.bytes < OPEN_BYTES_MAX).then_some(()).ok_or_else(full)
+    (book.bytes < STORED_BYTES_MAX).then_some(()).ok_or_else(full)
+}
+
+/// Checks that a further case may open in a part of a queue.
+pub(super) fn check_share(book: &Book, part: QueuePart, queue: &str) -> Result<(), ClusterError> {
+    if !book.share(part, queue).is_full() {
+        return check_room(book);
+    }
+
+    let detail = match part {
+        QueuePart::Hits => format!(
+            "The queue {queue} has used its share for sanctions hits (limit case_bytes), so none of \
+             its cases opens: resolve some, or give the nodes more memory."
+        ),
+        _ => format!(
+            "The queue {queue} has used its share (limit case_bytes), so only its sanctions hits get \
+             a case: run `verdict cases close {queue}`, and check that webhooks arrive."
+        ),
+    };
+    Err(ClusterError::new(Code::LimitExceeded, detail, false))
 }
 
 /// A flow whose decisions open cases.
@@ -316,6 +338,8 @@ struct Term {
     number: u64,
     /// The cursors, which may be ahead of the committed ones where no case lies between.
     intake: BTreeMap<String, Intake>,
+    /// For each flow whose queue has been full, the cursors of the search for sanctions hits.
+    ahead: BTreeMap<String, Cursors>,
     /// The time of the last commit; `None` if the next one is due.
     saved: Option<Instant>,
 }
@@ -351,11 +375,11 @@ impl LeaderDuty for KeepCases {
         let mut term = known.unwrap_or_else(|| {
             let mut intake = book.intake();
             intake.values_mut().for_each(|intake| intake.take_over(clock::now()));
-            Term { number: leader.term, intake, saved: None }
+            Term { number: leader.term, intake, ahead: BTreeMap::new(), saved: None }
         });
-        let before = term.intake.values().next().map(places_of);
-        let left = term.open_cases(cluster, &self.runtime, &self.flows).await?;
-        if term.intake.values().next().map(places_of) != before {
+        let before = term.places();
+        let left = term.open_cases(cluster, &self.runtime, &self.flows, book).await?;
+        if term.places() != before {
             self.active_at = Instant::now();
         }
         if left == Left::Nothing {
@@ -461,20 +485,68 @@ impl Reading<'_> {
         intake.recount.take_if(|_| taken.left == Left::Nothing);
         taken
     }
+
+    /// Opens the cases of the sanctions hits in a page after `ahead`. The other decisions wait.
+    async fn open_hits(
+        &self,
+        queue: &QueueDefinition,
+        wanted: &Wanted,
+        ahead: &mut Cursors,
+    ) -> Result<Left, ClusterError> {
+        let ask = |source: Source, from: Option<Cursor>| {
+            let request = FollowRequest(wanted.clone(), from);
+            self.cluster.ask_part(self.runtime, Part::Other(source), request)
+        };
+        let round = self.journals.read(ahead, ask).await;
+        let mut taken = Taken::default();
+        taken.note_left(round.more, &round.silent);
+
+        let found = round.pages.into_iter().flat_map(|(_, page)| page.found);
+        let mut hits: Vec<_> = found.filter(|decision| decision.has_sanctions_hit).collect();
+        hits.sort_by_key(|hit| hit.id);
+        if !hits.is_empty() {
+            let opening = self.cluster.change_book(|book| {
+                drop_erased(self.runtime, &mut hits);
+                hits.retain(|hit| book.mark_early(DecisionId(hit.id)));
+                Ok(book.open(queue, hits, (None, clock::now())))
+            });
+            opening.await?;
+        }
+        Ok(taken.left)
+    }
+
+    fn checks_sanctions(&self, flow: &str) -> bool {
+        self.runtime.serving().flows.get(flow).is_some_and(|served| served.flow.checks_sanctions())
+    }
+}
+
+/// Moves each cursor of `ahead` that the intake has passed up to the intake.
+fn catch_up(ahead: &mut Cursors, intake: &Intake) {
+    for (journal, cursor) in &intake.cursors {
+        if ahead.get(journal).is_none_or(|own| own.to_place() < cursor.to_place()) {
+            ahead.insert(*journal, *cursor);
+        }
+    }
 }
 
 impl Term {
+    fn places(&self) -> Vec<BTreeMap<u64, Place>> {
+        self.intake.values().map(places_of).collect()
+    }
+
     /// Reads a page of each flow in each journal, and opens the cases.
     async fn open_cases(
         &mut self,
         cluster: &People,
         runtime: &Handle,
         flows: &BTreeMap<String, QueuedFlow>,
+        mut book: Book,
     ) -> Result<Left, ClusterError> {
         if !self.intake.keys().eq(flows.keys()) {
             self.saved = None;
         }
         self.intake.retain(|flow, _| flows.contains_key(flow));
+        self.ahead.retain(|flow, _| flows.contains_key(flow));
         for (flow, queued) in flows {
             self.intake.entry(flow.clone()).or_insert_with(|| queued.begin_intake());
         }
@@ -492,10 +564,21 @@ impl Term {
                 continue;
             }
 
-            let audits = match *audits_per_day {
-                0 => 0,
-                per_day => cluster.book().await?.audit_room(flow, per_day, clock::now()),
-            };
+            // The decisions of a full queue wait in their journals.
+            if book.share(QueuePart::Hits, &queue.queue).is_full() {
+                continue;
+            }
+            if book.share(QueuePart::Ordinary, &queue.queue).is_full() {
+                if reading.checks_sanctions(flow) {
+                    let ahead = self.ahead.entry(flow.clone()).or_default();
+                    catch_up(ahead, intake);
+                    let wanted = wanted_of(flow, queue, intake);
+                    left = left.max(reading.open_hits(queue, &wanted, ahead).await?);
+                }
+                continue;
+            }
+
+            let audits = book.audit_room(flow, *audits_per_day, clock::now());
             let wanted = Wanted { audits, ..wanted_of(flow, queue, intake) };
             let before = intake.stage();
             let mut taken = reading.take(&wanted, intake).await;
@@ -515,11 +598,13 @@ impl Term {
                         book.skip(*id, &queue.queue, flow);
                     }
                 }
+                taken.found.retain(|decision| !book.take_early(DecisionId(decision.id)));
                 drop_erased(runtime, &mut taken.found);
                 Ok(book.open(queue, taken.found, (None, clock::now())))
             });
             opening.await?;
             self.saved = Some(Instant::now());
+            book = cluster.book().await?;
         }
         if self.saved.is_none_or(|at| at.elapsed() > SAVE_INTERVAL) {
             let saving = cluster.change_book(|book| {

@@ -24,17 +24,23 @@ use crate::leader_calls::{Answer, Asked, reply};
 
 const REASON_CHARS_MAX: usize = 200;
 
+/// Returns a person's reason without personal data, because it goes into the log.
+pub(super) fn read_reason(field: &str, text: &str) -> Result<String, ClusterError> {
+    let reason = verdict_config::personal::redact(text.trim());
+    let has_valid_length = (1..=REASON_CHARS_MAX).contains(&reason.chars().count());
+    if !has_valid_length || reason.contains(char::is_control) {
+        return Err(invalid(format!(
+            "`{field}` is one line of 1 to {REASON_CHARS_MAX} characters."
+        )));
+    }
+    Ok(reason)
+}
+
 impl Asked<'_> {
     pub(crate) async fn reopen_case(&self) -> Answer {
         self.caller.require_reviews()?;
         let ReopenRequest { reason } = self.body()?;
-        let reason = verdict_config::personal::redact(reason.trim());
-        let has_valid_length = (1..=REASON_CHARS_MAX).contains(&reason.chars().count());
-        if !has_valid_length || reason.contains(char::is_control) {
-            return Err(invalid(format!(
-                "`reason` is one line of 1 to {REASON_CHARS_MAX} characters."
-            )));
-        }
+        let reason = read_reason("reason", &reason)?;
 
         let catalogue = self.cluster.log().catalogue();
         let reopening = self.cluster.change_book(|book| {

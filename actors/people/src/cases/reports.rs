@@ -18,16 +18,21 @@ const COUNTED_MAX: usize = 10_000;
 const COMPARED_MAX: usize = 1_000;
 
 pub(super) fn count_backlog(book: &Book, definition: QueueDefinition, lanes: &[String]) -> Backlog {
-    let (mut backlog, now) = (Backlog { definition, ..Backlog::default() }, clock::now());
-    let waiting = lanes.iter().flat_map(|lane| book.ascending((Index::Due, lane), i64::MIN));
-    for (due_ms, _, claim) in waiting {
-        let due_at = TimestampMs(due_ms);
-        backlog.open += 1;
-        backlog.leased += u64::from(claim.is_some_and(|claim| claim.holder(now).is_some()));
-        backlog.overdue += u64::from(due_at <= now);
-        backlog.first_due_at = Some(backlog.first_due_at.map_or(due_at, |first| first.min(due_at)));
+    let now = clock::now();
+    let count_due = |until_ms: i64| -> u64 {
+        lanes.iter().map(|lane| book.count_until((Index::Due, lane), until_ms) as u64).sum()
+    };
+    let firsts =
+        lanes.iter().filter_map(|lane| book.ascending((Index::Due, lane), i64::MIN).next());
+
+    Backlog {
+        open: count_due(i64::MAX),
+        leased: book.count_held(lanes, now) as u64,
+        overdue: count_due(now.0),
+        first_due_at: firsts.map(|(due_ms, ..)| TimestampMs(due_ms)).min(),
+        share_used_percent: book.fuller_share(&definition.queue).percent(),
+        definition,
     }
-    backlog
 }
 
 fn percentiles(mut values: Vec<i64>) -> Option<[i64; 2]> {
@@ -121,11 +126,15 @@ impl Asked<'_> {
         let reading = compute(move || {
             // A sequence is the time of its resolution.
             let (since, until) = (since.map_or(0, |it| it.0), until.map_or(i64::MAX, |it| it.0));
-            let of_lane = |lane| book.descending((Index::Resolved, lane), until).take(COUNTED_MAX);
-            let mut ranked: Vec<_> =
-                resolved.iter().map(String::as_str).flat_map(of_lane).collect();
+            let mut ranked = Vec::new();
+            for lane in &resolved {
+                let newest = book.descending((Index::Resolved, lane), until);
+                let in_period = newest.take_while(|(at, _)| *at >= since);
+                // Cases that were closed in bulk would hide the work of reviewers.
+                ranked.extend(in_period.filter(|(_, id)| !book.was_closed(*id)).take(COUNTED_MAX));
+            }
             ranked.sort_unstable_by(|left, right| right.cmp(left));
-            let newest = ranked.into_iter().take(COUNTED_MAX).filter(|(at, _)| *at >= since);
+            let newest = ranked.into_iter().take(COUNTED_MAX);
             let cases: Vec<Case> = newest.filter_map(|(_, id)| book.case(id)).collect();
             (count_backlog(&book, queue, &open), cases)
         });

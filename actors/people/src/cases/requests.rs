@@ -16,6 +16,7 @@ use verdict_supervision::clock;
 
 use super::{compute, intake, listing, queue_of, upkeep};
 use crate::case_book::aside::Aside;
+use crate::case_book::shares::QueuePart;
 use crate::case_book::work::{Reviewer, order_of};
 use crate::case_book::{Book, Index, StreamItem};
 use crate::leader_calls::{Answer, Asked, reply};
@@ -264,7 +265,7 @@ impl Asked<'_> {
         let known: BTreeSet<String> =
             found.iter().map(|it| DecisionId(it.id).to_string()).collect();
         let opening = self.cluster.change_book(|book| {
-            intake::check_room(book)?;
+            intake::check_share(book, QueuePart::Ordinary, &queue.queue)?;
             upkeep::drop_erased(self.runtime, &mut found);
             // A skipped decision whose record is gone can get no case.
             for id in &decision_ids {
@@ -359,7 +360,10 @@ impl Asked<'_> {
                 parse_cursor(text).ok_or_else(verdict_records::streams::invalid_cursor)?
             }
         };
-        let has_gap = (1..book.head.dropped).contains(&after) || known_ms < loss_ms;
+        let dropped = book.head.last_dropped(|name| {
+            flow.as_deref().is_none_or(|wanted| wanted == name) && caller.may_read_flow(Some(name))
+        });
+        let has_gap = (1..dropped).contains(&after) || known_ms < loss_ms;
         let reading = compute(move || {
             let mut page = StreamPage { has_gap, ..StreamPage::default() };
             for (scanned, item) in book.stream_after(after).enumerate() {

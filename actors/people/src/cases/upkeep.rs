@@ -19,18 +19,15 @@ use verdict_journal::{DecisionId, Journal};
 use verdict_supervision::clock;
 use verdict_time::CalendarInstant;
 
-use super::intake::{OPEN_BYTES_MAX, check_room, look_up};
+use super::intake::{STORED_BYTES_MAX, check_room, check_share, look_up};
 use super::{compute, events};
 use crate::People;
 use crate::case_book::aside::Aside;
+use crate::case_book::shares::{QueuePart, Share};
 use crate::case_book::{Book, Index};
 use crate::handle::{Agent, Leader};
 
-/// The bytes from which the oldest resolved cases are dropped.
-const KEPT_BYTES_MAX: usize = OPEN_BYTES_MAX / 4 * 3;
-/// The bytes from which these are dropped although a target with `events` lacks them.
-const SPARED_BYTES_MAX: usize = OPEN_BYTES_MAX / 8 * 7;
-/// The time that such a target has even then.
+/// The time that a target with `events` has for a resolved case, although its queue needs the room.
 const SPARED_MS: i64 = HOUR_MS / 12;
 /// The most cases that one write drops or erases.
 const REMOVED_MAX: usize = 2_000;
@@ -82,17 +79,18 @@ impl LeaderDuty for TidyCases {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let cluster = &leader.cluster;
-        let bytes = cluster.log().checkpoints().cases().1;
-        self.runtime.health().growth().record(
-            Limit::CASE_BYTES,
-            bytes as u64,
-            OPEN_BYTES_MAX as u64,
-        );
+        let book = cluster.book().await?;
+        let stored = Share { used: book.bytes, max: STORED_BYTES_MAX };
+        let fullest =
+            book.shares().into_values().chain([stored]).max_by_key(|share| share.percent());
+        let Share { used, max } = fullest.unwrap_or(stored);
+        self.runtime.health().growth().record(Limit::CASE_BYTES, used as u64, max as u64);
+
         if !cluster.has_cases() && cluster.firing_alerts(ALERT_SCOPE).is_empty() {
             return Ok(Next::Change);
         }
         self.erase(leader).await?;
-        if bytes > KEPT_BYTES_MAX {
+        if book.resolved_excess().is_some() {
             cluster.change_book(drop_oldest).await?;
         }
         if self.alert_at <= CalendarInstant::now() {
@@ -100,7 +98,7 @@ impl LeaderDuty for TidyCases {
             self.alert_at = CalendarInstant::now() + ALERT_INTERVAL;
         }
         if self.expire_at <= CalendarInstant::now() {
-            close_lapsed(leader, bytes > SPARED_BYTES_MAX).await?;
+            close_lapsed(leader).await?;
             self.expire(cluster).await?;
         }
         Ok(Next::Period)
@@ -143,25 +141,28 @@ async fn erase_terminations(cluster: &People, journals: &[Journal]) -> Result<us
     erasing.await
 }
 
-/// Closes old cases of implicit queues. In a book that is nearly full, the oldest ones close early,
-/// so that they take no room from cases that somebody works on.
-async fn close_lapsed(leader: &Leader, is_nearly_full: bool) -> Result<(), ClusterError> {
+/// Closes old cases of implicit queues. In a queue that is nearly full, the oldest ones close early,
+/// because nobody may be there to close them.
+async fn close_lapsed(leader: &Leader) -> Result<(), ClusterError> {
     let book = leader.cluster.book().await?;
-    let is_implicit = |queue: &str| leader.catalogue.find(ObjectKind::Queue, queue).is_none();
-    let lanes: Vec<String> = book
-        .lanes(Index::Due)
-        .into_iter()
-        .filter(|(queue, flow, _)| queue == flow && is_implicit(queue))
-        .map(|(_, _, lane)| lane.to_owned())
-        .collect();
+    let now = clock::now();
+
+    let mut lanes = Vec::new();
+    for (queue, flow, lane) in book.lanes(Index::Due) {
+        if queue == flow && leader.catalogue.find(ObjectKind::Queue, queue).is_none() {
+            let is_nearly_full = book.share(QueuePart::Ordinary, queue).is_nearly_full();
+            let age_ms = if is_nearly_full { HOUR_MS } else { LAPSE_MS };
+            lanes.push((lane.to_owned(), TimestampMs(now.0 - age_ms)));
+        }
+    }
     if lanes.is_empty() {
         return Ok(());
     }
 
-    let now = clock::now();
-    let before = TimestampMs(now.0 - if is_nearly_full { HOUR_MS } else { LAPSE_MS });
     let finding = compute(move || {
-        let lapsed = lanes.iter().flat_map(|lane| book.lapsed(lane, before));
+        let lapsed = lanes
+            .iter()
+            .flat_map(|(lane, before)| book.lapsed(lane, *before).map(move |id| (id, *before)));
         lapsed.take(REMOVED_MAX).collect::<Vec<_>>()
     });
     let lapsed = finding.await?;
@@ -169,9 +170,9 @@ async fn close_lapsed(leader: &Leader, is_nearly_full: bool) -> Result<(), Clust
         return Ok(());
     }
 
-    tracing::warn!(cases = lapsed.len(), is_nearly_full, "cases close without a review");
+    tracing::warn!(cases = lapsed.len(), "cases close without a review");
     let closing = leader.cluster.change_book(|book| {
-        for id in lapsed {
+        for (id, before) in lapsed {
             book.close_lapsed(id, before, now);
         }
         Ok(())
@@ -376,10 +377,13 @@ fn aside_alerts(book: &Book) -> Vec<Alert> {
 
 /// Drops the oldest resolved cases that have reached their outcomes, lists and webhooks.
 fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
+    let Some(excess) = book.resolved_excess() else { return Ok(()) };
+    let needs_room = book.share(QueuePart::Ordinary, excess.queue).is_nearly_full();
+    let mut oldest = book.oldest_of(&excess, REMOVED_MAX);
+
     let cursors = book.head.delivered.values().chain([&book.head.recorded, &book.head.listed]);
     let done = cursors.min().copied().unwrap_or_default().cast_signed();
-    let oldest = book.ascending((Index::Stream, ""), 0).take(REMOVED_MAX);
-    let mut oldest: Vec<_> = oldest.filter(|it| it.0 <= done).map(|it| (it.0, it.1)).collect();
+    oldest.retain(|(sequence, _)| *sequence <= done);
 
     // A reopening needs its resolved case until the label and the list entries are taken back.
     let waiting = book.stream_after(book.head.recorded.min(book.head.listed));
@@ -388,17 +392,32 @@ fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
     oldest.truncate(first_needed.unwrap_or(REMOVED_MAX));
 
     let now = clock::now();
-    let forced_before_ms = if book.bytes > SPARED_BYTES_MAX { now.0 - SPARED_MS } else { 0 };
+    let forced_before_ms = if needs_room { now.0 - SPARED_MS } else { 0 };
     book.drop_resolved(&oldest, forced_before_ms, now);
     Ok(())
+}
+
+fn find_full(book: &Book) -> Vec<Alert> {
+    let alert = |subject: String, full: ClusterError| {
+        Alert::new("cases_full", subject, AlertSeverity::Critical, full.detail)
+    };
+    if let Err(full) = check_room(book) {
+        return vec![alert("cases".to_owned(), full)];
+    }
+
+    let mut alerts = Vec::new();
+    for queue in book.shares().into_keys() {
+        let mut parts = [QueuePart::Hits, QueuePart::Ordinary].into_iter();
+        let full = parts.find_map(|part| check_share(book, part, queue).err());
+        alerts.extend(full.map(|full| alert(format!("queue/{queue}"), full)));
+    }
+    alerts
 }
 
 fn find_alerts(book: &Book) -> Vec<Alert> {
     let (now, mut alerts) = (clock::now(), aside_alerts(book));
     alerts.extend(events::find_alerts(book, now));
-    if let Err(full) = check_room(book) {
-        alerts.push(Alert::new("cases_full", "cases", AlertSeverity::Critical, full.detail));
-    }
+    alerts.extend(find_full(book));
     // Nobody waits for an audit.
     let is_overdue = |lane| {
         let by_due_time = book.ascending((Index::Due, lane), i64::MIN);

@@ -16,6 +16,13 @@ const REQUESTS_MIN: usize = 64;
 const SERIES_BYTES: u64 = 2 << 10;
 
 impl Settings {
+    /// Returns the memory that budgets may share. An unknown memory counts as ample.
+    #[must_use]
+    pub fn usable_memory_bytes(&self) -> u64 {
+        let known = Some(self.node.memory_bytes).filter(|bytes| *bytes > 0);
+        known.unwrap_or(FULL_BYTES).max(MEMORY_BYTES_MIN) - RESERVED_BYTES
+    }
+
     /// Lowers each budget that has its default value, in proportion to the memory.
     pub fn fit_to_memory(&mut self, memory_bytes: u64) {
         let usable = memory_bytes.clamp(MEMORY_BYTES_MIN, FULL_BYTES) - RESERVED_BYTES;

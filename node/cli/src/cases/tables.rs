@@ -13,10 +13,11 @@ pub(super) fn backlogs(queues: &[Backlog], output: &Output) {
     let row = |it: &Backlog| {
         let [open, leased, overdue] =
             [it.open, it.leased, it.overdue].map(|count| count.to_string());
-        vec![it.definition.queue.clone(), open, leased, overdue, as_text(&it.first_due_at)]
+        let share = format!("{} %", it.share_used_percent);
+        vec![it.definition.queue.clone(), open, leased, overdue, as_text(&it.first_due_at), share]
     };
     output.table(
-        &["queue", "open", "taken", "overdue", "first due"],
+        &["queue", "open", "taken", "overdue", "first due", "share used"],
         queues.iter().map(row).collect(),
     );
 }

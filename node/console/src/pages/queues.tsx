@@ -9,6 +9,7 @@ import { amountOf } from "../money";
 import { flowOf } from "../objects";
 import { here, link, objectLink, route } from "../router";
 import type { Found } from "../search";
+import { Opens } from "../ui/action";
 import {
   Badge,
   Card,
@@ -30,6 +31,7 @@ import { resolutionOf } from "../wording";
 import { KeptAccuracy } from "./accuracy";
 import { Assign } from "./case-assign";
 import { CaseBatch } from "./case-batch";
+import { CloseCases } from "./close-cases";
 import "./cases.css";
 
 const LISTED = 25;
@@ -170,6 +172,7 @@ export function QueuesPage(): VNode {
           <NextCase queue={all.value.queues[0]?.definition.queue ?? ""} shortcut="N" />
         )}
       </Heading>
+      <Notice />
       <Card>
         <Data of={all}>
           {({ queues }) => (
@@ -215,7 +218,7 @@ function Cases({ definition, tab }: { definition?: Api["QueueDefinition"]; tab: 
   const filter = isResolved ? { state: "resolved" as const } : { only: tab as Api["CaseFilter"] };
   const listed = useLoad(
     () => get("/v1/cases", { queue, ...filter, cursor, summaries: true, every_decision: true, limit: LISTED }),
-    [queue, tab, cursor, changed, lastResult.value],
+    [queue, tab, cursor, changed, lastResult.value, notice.value],
     { everyMs: 10_000, isFixed: true },
   );
   const canSelect = definition && !isResolved && may("reviewer");
@@ -295,9 +298,13 @@ function Reviewers({ report }: { report: Api["QueueReport"] }): VNode {
 export function QueuePage({ name }: { name: string }): VNode {
   const { tab = "", cursor = "" } = route.value.query;
   const period = periodOf(route.value.query.period);
-  const loaded = useLoad(() => get("/v1/queues/{key}", { key: name, since: since(period) }), [name, period], {
-    everyMs: 15_000,
-  });
+  const loaded = useLoad(
+    () => get("/v1/queues/{key}", { key: name, since: since(period) }),
+    [name, period, notice.value],
+    {
+      everyMs: 15_000,
+    },
+  );
   const times = (title: string, ms?: number[] | null): [string, string, string] => [
     title,
     duration(ms?.[0]),
@@ -310,12 +317,21 @@ export function QueuePage({ name }: { name: string }): VNode {
         <a class="button" href={objectLink("queue", name)}>
           Definition
         </a>
+        {may("editor") && session.value?.reviews && (
+          <Opens title="Close cases">{(close) => <CloseCases queue={name} close={close} />}</Opens>
+        )}
         <NextCase queue={name} shortcut="N" />
       </Heading>
       <Notice />
       <Data of={loaded}>
         {(report) => (
           <>
+            {report.backlog.share_used_percent >= 100 && (
+              <Note tone="bad">
+                This queue has used its share of memory. New decisions wait for their cases until you close or resolve
+                some.
+              </Note>
+            )}
             <Stats
               items={[
                 ["Open", count(report.backlog.open), `${count(report.backlog.leased)} in review`],

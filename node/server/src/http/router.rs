@@ -49,6 +49,7 @@ pub fn table() -> RouteTable {
         .add(&api::GET_QUEUE, cases::get_queue)
         .add(&api::LIST_CASES, cases::list)
         .add(&api::OPEN_CASES, leader::post)
+        .add(&api::CLOSE_CASES, leader::post)
         .add(&api::NEXT_CASE, leader::post)
         .add(&api::GET_CASE, leader::call)
         .add(&api::CASE_CONTEXT, cases::context)

@@ -10,6 +10,8 @@ mod differences;
 mod drafts;
 #[path = "people/faults.rs"]
 mod faults;
+#[path = "people/floods.rs"]
+mod floods;
 #[path = "people/investigations.rs"]
 mod investigations;
 #[path = "people/merchant_files.rs"]

@@ -10,7 +10,8 @@ use verdict_supervision::clock;
 use super::assessment::{Assessment, Assessor};
 use crate::case_book::Book;
 use crate::case_book::hits::counts_from;
-use crate::cases::intake::check_room;
+use crate::case_book::shares::QueuePart;
+use crate::cases::intake::{check_room, check_share};
 use crate::cases::upkeep::is_erased;
 use crate::cases::{queue_for_hits, queue_of};
 
@@ -62,6 +63,8 @@ impl Assessor<'_> {
     ) -> Result<Vec<CarriedHit>, ClusterError> {
         let queue = queue_for_hits(self.flow.definition());
         let queue = queue_of(&self.cluster.log().catalogue(), queue);
+        check_share(book, QueuePart::Hits, &queue.queue)?;
+
         let id = DecisionId(subject.decision.id);
         let now = clock::now();
 

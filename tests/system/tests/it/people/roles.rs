@@ -14,6 +14,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("GET /v1/queues/desk", "", ".xxxxxxx"),
     ("GET /v1/cases?queue=desk", "", ".xxxxxxx"),
     ("POST /v1/queues/desk/cases", r#"{"decision_ids":["x"]}"#, "....xxxx"),
+    ("POST /v1/queues/desk/close", r#"{"why":"a flood"}"#, ".....x.x"),
     ("POST /v1/cases:next", "{}", "...x.x.x"),
     ("GET /v1/cases/9", "", ".xxxxxxx"),
     ("GET /v1/cases/9/context", "", "...x.x.x"),
