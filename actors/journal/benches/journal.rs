@@ -40,6 +40,7 @@ fn windows() -> [WindowRead; 3] {
     let read = |function: WindowFunction, text: &str| WindowRead {
         function,
         window_ms: 86_400_000,
+        grouping: Default::default(),
         key_field: 0,
         value_field: (function != WindowFunction::Count).then_some(1),
         result: FieldType::Int,

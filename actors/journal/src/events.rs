@@ -62,7 +62,7 @@ fn name_series(
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
     if read.storage.in_valkey {
         let unit = read.unit_of(key);
-        let is_pair = unit.is_some() && read.key_fields().len() > 1;
+        let is_pair = unit.is_some() && read.grouping.parts().len() > 1;
         let tag = match unit {
             Some(unit) => unit_tag(&unit, &hash),
             None => UnitTag::of(hash(b"window group", &[parts[0], parts[3]])),

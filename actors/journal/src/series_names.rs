@@ -120,6 +120,7 @@ mod tests {
         Arc::new(WindowRead {
             function: WindowFunction::Count,
             window_ms: 3_600_000,
+            grouping: Arc::default(),
             key_field,
             value_field: None,
             result: FieldType::Int,

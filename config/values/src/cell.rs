@@ -197,7 +197,10 @@ impl SpellingEvidence {
         {
             self.labels[usize::from(label)] += 1;
         }
-        if cell.len() <= numbers::BYTES_MAX && cell.bytes().any(|byte| byte.is_ascii_digit()) {
+        // `192.168.100.200` has the form of a number with a decimal comma.
+        let is_address = cell.parse::<std::net::Ipv4Addr>().is_ok();
+        let has_digit = cell.bytes().any(|byte| byte.is_ascii_digit());
+        if cell.len() <= numbers::BYTES_MAX && has_digit && !is_address {
             self.add_number(cell);
             self.add_time(cell);
         }

@@ -13,7 +13,7 @@ mod numbers;
 use std::borrow::Cow;
 
 use self::bins::BinRange;
-pub use self::networks::{parse_address, parse_network};
+pub use self::networks::{NetworkLengths, network_of, parse_address, parse_network};
 use crate::csv::describe_spreadsheet_error;
 
 /// The kind of value that a list is compared with. The digits of a BIN look like those of any id, so

@@ -7,6 +7,7 @@
 mod calendar;
 mod call;
 mod comparison;
+mod key;
 mod literal;
 mod math;
 mod money;
@@ -24,6 +25,7 @@ use crate::resources::ResourcesBuilder;
 use crate::syntax::{Node, NodeKind, Operator, describe_place, hints};
 use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX};
+pub(crate) use key::compile_key_part;
 use literal::{has_fraction, is_adaptable};
 
 /// Type checker of the expressions of one text.

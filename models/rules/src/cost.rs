@@ -2,7 +2,7 @@
 
 use crate::Slot;
 pub(crate) use crate::cost_units::*;
-use crate::expression::{AtomKind, Condition, Constant, Constants, NameCall, Term, Type};
+use crate::expression::{AtomKind, Condition, Constant, Constants, NameCall, Term, Type, ZoneTerm};
 use crate::names::NameList;
 use crate::resources::Resources;
 
@@ -11,6 +11,9 @@ pub(crate) const MATH: u64 = 2 * DECIMAL;
 
 /// Length of the longest date as text, in the year -9999.
 const DATE_BYTES_MAX: u64 = 13;
+
+/// Length of the longest IPv6 network as text.
+const NETWORK_BYTES_MAX: u64 = 43;
 
 /// Returns the worst-case cost of one mention of a fuzzy look-up. In version 1 every mention pays
 /// for the whole look-up. Since version 2 a set pays for each look-up once ([`names_shared_max`]),
@@ -58,6 +61,8 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         Term::Lower(inner, _) | Term::EmailDomain(inner) => {
             3 * term_bytes_max(inner, resources) / 2 + 1
         }
+        Term::Network(..) => NETWORK_BYTES_MAX,
+        Term::Substring(inner, _) => term_bytes_max(inner, resources),
         Term::Lookup { .. } => 4_096,
         Term::If(_, branches) => {
             let [a, b] = &**branches;
@@ -99,11 +104,21 @@ pub(crate) fn term_max(term: &Term, resources: &Resources) -> u64 {
         Term::Math(_, operands) => operands.iter().map(|it| MATH + term_max(it, resources)).sum(),
         Term::Converted(..) => DECIMAL,
         Term::Negate(inner) => term_max(inner, resources),
-        Term::CalendarPart { part, zone, time } => {
+        Term::CalendarPart { part, zone: ZoneTerm::Fixed(zone), time } => {
             part.cost_units(zone) + term_max(time, resources)
         }
-        Term::CalendarDate { time, .. } => CALENDAR + term_max(time, resources),
-        Term::TextSize(inner) | Term::Lower(inner, _) | Term::EmailDomain(inner) => {
+        Term::CalendarDate { zone: ZoneTerm::Fixed(_), time } => {
+            CALENDAR + term_max(time, resources)
+        }
+        Term::CalendarPart { zone: ZoneTerm::Named(name), time, .. }
+        | Term::CalendarDate { zone: ZoneTerm::Named(name), time } => {
+            CALENDAR + LOOKUP + term_max(name, resources) + term_max(time, resources)
+        }
+        Term::Network(address, _) => NETWORK + term_max(address, resources),
+        Term::TextSize(inner)
+        | Term::Lower(inner, _)
+        | Term::EmailDomain(inner)
+        | Term::Substring(inner, _) => {
             term_max(inner, resources) + text(term_bytes_max(inner, resources))
         }
         Term::KnownShare { text: inner, .. } => {

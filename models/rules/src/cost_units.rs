@@ -17,6 +17,8 @@ pub(crate) const SCAN: u64 = 64;
 pub(crate) const SCAN_PER_BYTE: u64 = 4;
 /// Cost of a calendar part of a time: a look-up in the table of a time zone.
 pub(crate) const CALENDAR: u64 = 32;
+/// Cost of parsing an IP address and writing its network.
+pub(crate) const NETWORK: u64 = 64;
 /// Cost of a fuzzy name look-up, beyond that of its text and entries.
 pub(crate) const NAME: u64 = 512;
 /// Cost of a fuzzy name look-up for each entry of the list.

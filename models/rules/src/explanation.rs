@@ -111,6 +111,9 @@ impl CompiledRuleSet {
             UnknownCause::DivisionByZero => "division by zero".to_owned(),
             UnknownCause::NotANumber => "an operation has no number as its result".to_owned(),
             UnknownCause::NotAnAddress => "the text is no e-mail address".to_owned(),
+            UnknownCause::NotAnIpAddress => "the text is no IP address".to_owned(),
+            UnknownCause::UnknownZone => "the text names no time zone".to_owned(),
+            UnknownCause::TooShort => "the text is too short for the substring".to_owned(),
             UnknownCause::NoRow => "the look-up table has no row or cell for the key".to_owned(),
             UnknownCause::TableConflict => "rows of the table that must agree do not".to_owned(),
             UnknownCause::Name(slot, gap) => {

@@ -3,6 +3,7 @@
 
 use regex::Regex;
 use rust_decimal::Decimal;
+use verdict_config::matching::NetworkLengths;
 use verdict_config::{EvaluationVersion, FieldType};
 
 use crate::Slot;
@@ -179,6 +180,10 @@ pub(crate) enum Term {
     Lower(Box<Term>, EvaluationVersion),
     /// The domain of an e-mail address in lower case.
     EmailDomain(Box<Term>),
+    /// The network of an IP address as text.
+    Network(Box<Term>, NetworkLengths),
+    /// The characters of a text in a range.
+    Substring(Box<Term>, std::ops::Range<usize>),
     /// The share of a text that a vocabulary has.
     KnownShare {
         vocabulary: u32,
@@ -194,15 +199,23 @@ pub(crate) enum Term {
     /// A calendar part of a time.
     CalendarPart {
         part: CalendarPart,
-        zone: Zone,
+        zone: ZoneTerm,
         time: Box<Term>,
     },
     /// The date of a time as text.
     CalendarDate {
-        zone: Zone,
+        zone: ZoneTerm,
         time: Box<Term>,
     },
     If(Box<Condition>, Box<[Term; 2]>),
+}
+
+/// The time zone of a call.
+#[derive(Debug, Clone)]
+pub(crate) enum ZoneTerm {
+    Fixed(Zone),
+    /// A text that names the zone.
+    Named(Box<Term>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

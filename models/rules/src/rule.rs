@@ -9,7 +9,7 @@ use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
 use crate::names::NameGap;
 use crate::window::{WindowFunction, WindowSpan};
-use crate::{RuleMask, Slot};
+use crate::{GroupingKey, RuleMask, Slot};
 
 /// The phase of an evaluation in which a rule runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -206,6 +206,12 @@ pub enum UnknownCause {
     Name(Slot, NameGap),
     /// A text is no e-mail address.
     NotAnAddress,
+    /// A text is no IP address.
+    NotAnIpAddress,
+    /// A text names no time zone.
+    UnknownZone,
+    /// A text ends before the wanted part of it does.
+    TooShort,
 }
 
 impl UnknownCause {
@@ -220,6 +226,9 @@ impl UnknownCause {
             Self::NotANumber => "not_a_number",
             Self::NoRow => "no_row",
             Self::NotAnAddress => "not_an_address",
+            Self::NotAnIpAddress => "not_an_ip_address",
+            Self::UnknownZone => "unknown_zone",
+            Self::TooShort => "too_short",
             Self::TableConflict => "table_conflict",
             Self::CostLimit => "cost_limit",
             Self::Name(_, gap) => gap.as_str(),
@@ -237,8 +246,9 @@ pub struct WindowRead {
     pub function: WindowFunction,
     /// How far the window reaches back: its length and its delay.
     pub window_ms: u64,
-    /// The field whose value selects the decisions to count. For a key of two fields or none, it is a
-    /// number beyond the fields that stands for them: see [`Self::key_fields`].
+    /// The key by which a decision of this flow reads the window.
+    pub grouping: Arc<GroupingKey>,
+    /// The field that is the key. Any other key has a number beyond the fields, which stands for it.
     pub key_field: Slot,
     /// The field that the function is computed over. A count has none, and neither has a window of
     /// another flow, whose field is not in this flow's schema.
@@ -276,9 +286,6 @@ pub struct NamedWindow {
     pub series_text: String,
     /// Type of the value field in the counted flow.
     pub value_type: Option<FieldType>,
-    /// The fields of the key in the flow that reads the window.
-    pub key_fields: Vec<Slot>,
-
     /// Whether events have their key in a field of another name than the one that reads use.
     pub has_source_key: bool,
     /// Whether the condition reads the label. The events are then labels and not decisions.
@@ -288,15 +295,15 @@ pub struct NamedWindow {
 }
 
 impl WindowRead {
-    /// Returns the fields of the key.
+    /// Returns the fields that the key reads.
     #[must_use]
     pub fn key_fields(&self) -> &[Slot] {
-        self.named.as_ref().map_or(std::slice::from_ref(&self.key_field), |it| &it.key_fields)
+        self.grouping.fields()
     }
 
     /// Returns the key by which a decision reads the window, given the values of its fields.
     pub fn key(&self, mut value_of: impl FnMut(Slot) -> Option<Value>) -> Option<Value> {
-        let key = crate::window::key_of(self.key_fields().iter().copied().map(&mut value_of))?;
+        let key = self.grouping.value(&mut value_of)?;
         let Some(money) = &self.money else { return Some(key) };
         Some(money.key(key, self.currency_field().and_then(value_of).as_ref()))
     }

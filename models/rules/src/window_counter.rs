@@ -16,12 +16,15 @@ use verdict_config::definition::{
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, Facts, Fault, Faults, Field, FieldType, Schema, TimestampMs, Value};
 
+use crate::checker::compile_key_part;
+use crate::grouping_key::PARTS_MAX;
 use crate::resources::{window_result, window_value_problem};
+use crate::syntax::{NodeKind, describe_place, parse_expression_within};
 use crate::unknown_names::unknown_name;
-use crate::window::{DELAY_LENGTHS_MAX, EVER_MS, SHORT_MS_MAX, WINDOW_MS_MAX, WindowSpan, key_of};
+use crate::window::{DELAY_LENGTHS_MAX, EVER_MS, SHORT_MS_MAX, WINDOW_MS_MAX, WindowSpan};
 use crate::{
-    FlowMoney, MIXED_SUFFIX, NamedWindow, RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction,
-    WindowRead, duration,
+    DerivedFacts, Environment, FlowMoney, GroupingKey, KeyPart, MIXED_SUFFIX, NamedWindow,
+    RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction, WindowRead, duration,
 };
 use condition::WindowCondition;
 
@@ -67,7 +70,7 @@ pub struct WindowCounter {
     read: Arc<WindowRead>,
     /// The fields of the counted flow, to which all slots below belong.
     schema: Schema,
-    key: Vec<Slot>,
+    key: GroupingKey,
     value: Option<Slot>,
     condition: Option<WindowCondition>,
     label: Option<LabelDefinition>,
@@ -94,7 +97,7 @@ impl WindowCounter {
             compiled.map_err(|faults| check.faults.extend(faults)).ok()
         });
         check.exact(condition.as_ref());
-        let (Some((length_ms, delay_ms)), Some((key_fields, key)), true) =
+        let (Some((length_ms, delay_ms)), Some((own_key, key)), true) =
             (times, keys, check.faults.is_empty())
         else {
             return Err(check.faults);
@@ -103,20 +106,14 @@ impl WindowCounter {
         let label = context.label.filter(|_| counts_labels);
         let value_type = value.and_then(|slot| Some(context.counted.field(slot)?.1.field_type));
         let function = function_of(definition.of);
-        let unit_position = unit_position(definition, context);
+        let unit_position = unit_position(&own_key, &key, context);
         let erased_by = unit_position.filter(|_| length_ms > SHORT_MS_MAX);
         let mut series_text =
-            series_text(definition, (length_ms, delay_ms), condition.as_ref(), label);
+            series_text(definition, &key, (length_ms, delay_ms), condition.as_ref(), label);
         series_text.extend(erased_by.map(|position| format!(" erased by key {position}")));
-        let key_field = match key_fields[..] {
-            [field] => field,
-            [first, second] => (first + 1) << 16 | second,
-            _ => Slot::MAX,
-        };
         let named = NamedWindow {
             flow: context.other_flow.map(str::to_owned),
             series_text,
-            key_fields,
             value_type,
             has_source_key: definition.counted_key() != definition.key.fields(),
             counts_labels,
@@ -124,13 +121,15 @@ impl WindowCounter {
         };
         let money = context.money.filter(|[_, counted]| {
             !name.ends_with(MIXED_SUFFIX)
-                && value.is_some_and(|value| counted.would_mix(function, &key, value))
+                && value
+                    .is_some_and(|value| counted.would_mix(function, &key.plain_fields(), value))
         });
         let read = WindowRead {
             money: money.and_then(|[own, counted]| own.with_rates_of(counted)).map(Arc::new),
             function,
             window_ms: length_ms + delay_ms,
-            key_field,
+            key_field: own_key.number(),
+            grouping: Arc::new(own_key),
             value_field: value.filter(|_| context.other_flow.is_none()),
             result: window_result(function, value_type),
             text: format!("{WINDOW_PREFIX}{name}"),
@@ -138,7 +137,7 @@ impl WindowCounter {
             named: Some(Arc::new(named)),
             storage: crate::rule::WindowStorage { in_valkey: context.in_valkey, unit_position },
         };
-        let mut slots: Vec<Slot> = key.iter().copied().chain(value).collect();
+        let mut slots: Vec<Slot> = key.fields().iter().copied().chain(value).collect();
         slots.extend(condition.iter().flat_map(|condition| &condition.fields));
         let money = money.map(|[_, counted]| Arc::clone(counted));
         slots.extend(money.iter().filter_map(|money| money.currency_field()));
@@ -152,6 +151,18 @@ impl WindowCounter {
     #[must_use]
     pub const fn read(&self) -> &Arc<WindowRead> {
         &self.read
+    }
+
+    /// Returns the key under which the counted flow's events count.
+    #[must_use]
+    pub const fn key(&self) -> &GroupingKey {
+        &self.key
+    }
+
+    /// Returns the fields of the counted flow, to which the key's slots belong.
+    #[must_use]
+    pub const fn schema(&self) -> &Schema {
+        &self.schema
     }
 
     /// Returns whether the window's events depend on the outcomes of decisions.
@@ -201,12 +212,12 @@ impl WindowCounter {
     ) -> Option<(Value, Option<Value>)> {
         let counts = decision.label.is_some() == self.read.counts_labels()
             && self.condition.as_ref().is_none_or(|it| it.holds(facts, decision, scratch));
-        let part = |slot: &Slot| self.schema.window_key(*slot, facts.get(*slot)?.clone());
-        let key = counts.then(|| key_of(self.key.iter().map(part)))??;
+        let part = |slot: Slot| self.schema.window_key(slot, facts.get(slot)?.clone());
+        let key = counts.then(|| self.key.value(part))??;
 
         if self.read.function == WindowFunction::Distinct {
             // Distinct values are compared like keys.
-            return Some((key, self.value.as_ref().and_then(part)));
+            return Some((key, self.value.and_then(part)));
         }
 
         let value = self.read.event_value(self.value.and_then(|slot| facts.get(slot)));
@@ -234,24 +245,30 @@ const fn function_of(aggregate: WindowAggregate) -> WindowFunction {
     }
 }
 
-/// Returns the position of the key's field that is a unit, in the counted flow or else in the reading one.
-fn unit_position(definition: &WindowDefinition, context: &CounterContext<'_>) -> Option<usize> {
-    let find = |key: &[String], unit| key.iter().position(|name| Some(name.as_str()) == unit);
-    let [own, counted] = context.units;
-    find(definition.counted_key(), counted).or_else(|| find(definition.key.fields(), own))
+/// Returns the position of the key's part that is a unit, in the counted flow or else in the reading one.
+fn unit_position(
+    own: &GroupingKey,
+    counted: &GroupingKey,
+    context: &CounterContext<'_>,
+) -> Option<usize> {
+    let [own_unit, counted_unit] = context.units;
+    let own_unit = own_unit.and_then(|name| context.schema.slot(name));
+    let counted_unit = counted_unit.and_then(|name| context.counted.slot(name));
+    counted.unit_position(counted_unit).or_else(|| own.unit_position(own_unit))
 }
 
 /// Returns the text of [`WindowRead::series_text`]. Without a condition it is that of the equal call
 /// in the counted flow, so that both share their series.
 fn series_text(
     definition: &WindowDefinition,
+    key: &GroupingKey,
     (length_ms, delay_ms): (u64, u64),
     condition: Option<&WindowCondition>,
     label: Option<&LabelDefinition>,
 ) -> String {
     let length =
         if length_ms == EVER_MS { "ever".to_owned() } else { duration::canonical(length_ms) };
-    let mut text = format!("\"{length}\", {}", definition.counted_key().join("+"));
+    let mut text = format!("\"{length}\", {}", key.text());
     if let Some(value) = &definition.value
         && function_of(definition.of).has_value()
     {
@@ -338,56 +355,76 @@ impl<'a> Check<'a> {
         })
     }
 
-    /// Returns the slots of the key in the reading flow and in the counted one.
-    fn keys(&mut self) -> Option<(Vec<Slot>, Vec<Slot>)> {
-        let (own, counted) = (self.definition.key.fields(), self.definition.counted_key());
-        if own.len() > 2 || matches!(own, [first, second] if first == second) {
-            return self.fault(
-                Code::InvalidValue,
-                "key",
-                "a key has at most two fields, which differ",
-            );
+    /// Returns the key in the reading flow and in the counted one.
+    fn keys(&mut self) -> Option<(GroupingKey, GroupingKey)> {
+        let definition = self.definition;
+        let own = self.key("key", definition.key.fields(), false)?;
+        if let Some(fault) = own.find_fault() {
+            self.faults.push(fault);
+            return None;
         }
-        if own.len() != counted.len() {
-            return self.fault(
-                Code::InvalidValue,
-                "source_key",
-                "name as many fields as `key` has",
-            );
+        if definition.source_key.is_none() && self.context.other_flow.is_none() {
+            return Some((own.clone(), own));
         }
-        own.iter().zip(counted).map(|(own, counted)| self.key(own, counted)).collect()
+
+        let path = if definition.source_key.is_some() { "source_key" } else { "key" };
+        if own.parts().len() != definition.counted_key().len() {
+            return self.fault(Code::InvalidValue, path, "name as many fields as `key` has");
+        }
+        let counted = self.key(path, definition.counted_key(), true)?;
+
+        let is_text =
+            |part: &KeyPart| matches!(part.field_type, FieldType::Symbol | FieldType::String);
+        for (own, counted) in own.parts().iter().zip(counted.parts()) {
+            if own.field_type != counted.field_type && !(is_text(own) && is_text(counted)) {
+                let message = format!(
+                    "the key {} is {}, and the counted {} is {}, so no values are equal: give both \
+                     one type",
+                    own.text,
+                    own.field_type.as_str(),
+                    counted.text,
+                    counted.field_type.as_str()
+                );
+                return self.fault(Code::RuleType, path, message);
+            }
+        }
+        Some((own, counted))
     }
 
-    fn key(&mut self, name: &str, counted_name: &str) -> Option<(Slot, Slot)> {
-        let definition = self.definition;
-        let path = if definition.source_key.is_some() { "source_key" } else { "key" };
-        let (slot, own) = self.field("key", name, false)?;
-        let (counted_slot, counted) = self.field(path, counted_name, true)?;
-        let (own, counted) = (own.field_type, counted.field_type);
-        if matches!(own, FieldType::Set | FieldType::Parties) {
-            return self.fault(Code::RuleType, "key", "a set cannot be the key of a window");
-        }
-        let is_text = |of| matches!(of, FieldType::Symbol | FieldType::String);
-        let is_part = is_text(own) || matches!(own, FieldType::Int | FieldType::Bool);
-        if definition.key.fields().len() > 1 && !is_part {
-            let message = format!(
-                "{name} is {}: a key of two fields has texts, ints and bools",
-                own.as_str()
-            );
-            return self.fault(Code::RuleType, "key", message);
-        }
-        if own != counted && !(is_text(own) && is_text(counted)) {
-            let message = format!(
-                "the key {} is {}, and the counted {} is {}, so no values are equal: give both one \
-                 type",
-                name,
-                own.as_str(),
-                counted_name,
-                counted.as_str()
-            );
-            return self.fault(Code::RuleType, path, message);
-        }
-        Some((slot, counted_slot))
+    fn key(&mut self, path: &str, texts: &[String], is_counted: bool) -> Option<GroupingKey> {
+        // One part too many is enough for the fault.
+        let texts = texts.iter().take(PARTS_MAX + 1);
+        let parts = texts.map(|text| self.key_part(path, text, is_counted));
+        parts.collect::<Option<_>>().map(GroupingKey::new)
+    }
+
+    fn key_part(&mut self, path: &str, text: &str, is_counted: bool) -> Option<KeyPart> {
+        let CounterContext { lists, tables, limits, .. } = *self.context;
+        let schema = if is_counted { self.context.counted } else { self.context.schema };
+
+        // A field may have a name that the language reserves.
+        let node = match parse_expression_within(text, &limits) {
+            _ if schema.slot(text).is_some() => None,
+            Ok(node) => Some(node).filter(|node| !matches!(node.kind, NodeKind::Name(_))),
+            Err(error) => {
+                let message = format!(
+                    "{}: {}. In YAML, put a key with a comma in quotes",
+                    describe_place(text, error.offset),
+                    error.message
+                );
+                return self.fault(Code::RuleSyntax, path, message);
+            }
+        };
+        let Some(node) = node else {
+            let (slot, field) = self.field(path, text, is_counted)?;
+            return Some(KeyPart::from_field(text, slot, field.field_type));
+        };
+
+        let derived = &DerivedFacts::default();
+        let environment =
+            Environment { schema, derived, windows: &[], money: None, lists, tables, limits };
+        let compiled = compile_key_part(&node, text, path, &environment);
+        compiled.map_err(|faults| self.faults.extend(faults)).ok()
     }
 
     /// Returns the slot of the value in the counted flow, if the function has one.

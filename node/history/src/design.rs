@@ -23,7 +23,7 @@ use verdict_config::{Fault, FieldType};
 use verdict_tables::Progress;
 
 pub use candidates::{Candidate, Formula, Window};
-pub use fields::FieldDesign;
+pub use fields::{ComputedKey, FieldDesign};
 
 use crate::Survey;
 use crate::description::Description;

@@ -8,11 +8,13 @@ use serde_json::Value as Json;
 use verdict_actors::{Handle, RuntimeError, WindowParts};
 use verdict_api::{KeyWindow, KeyWindows, MemberHomes, MemberSummary, NodeWindow, WindowsRequest};
 use verdict_config::schema::read_value_as;
-use verdict_config::{Code, Value};
+use verdict_config::{Code, FieldType, Value};
 use verdict_consensus::{ClusterStatus, PeerStatus};
 use verdict_decisions::decision::ShownValue;
 use verdict_decisions::{CompiledFlow, WindowRead};
 use verdict_experiments::event::SHARDS;
+use verdict_rules::KeyPart;
+use verdict_rules::window::key_of;
 
 use crate::windows::exact::{ExactRequest, ExactResponse, HomeStatus};
 use crate::{Cluster, ClusterError};
@@ -137,46 +139,71 @@ impl Cluster {
     }
 }
 
-/// Returns the fields that select a window's series. The currency is one, unless the flow converts it.
-fn key_fields(window: &WindowRead) -> Vec<u32> {
+/// Returns the field with the currency if it selects a window's series, because the flow does not convert.
+fn currency_in_key(window: &WindowRead) -> Option<u32> {
     let apart = window.money.as_ref().filter(|money| money.currencies().reporting.is_none());
-    let currency = apart.and_then(|money| money.currency_field());
-    window.key_fields().iter().copied().chain(currency).collect()
+    apart?.currency_field()
 }
 
 fn key_name(flow: &CompiledFlow, window: &WindowRead) -> String {
-    let fields = key_fields(window).into_iter().filter_map(|slot| flow.schema().field(slot));
-    fields.map(|(name, _)| name).collect::<Vec<_>>().join("+")
+    let currency = currency_in_key(window).and_then(|slot| flow.schema().field(slot));
+    let parts = window.grouping.parts().iter().map(|part| part.text.as_str());
+    parts.chain(currency.map(|(name, _)| name)).collect::<Vec<_>>().join("+")
 }
 
-/// Returns the name of a key field and the requested key as its value, if the field can hold it. Any
-/// other key is a list in JSON, and its name is `card+shop`.
+/// Returns the name of a window's key and the requested key as its value, if the key can have it. A key
+/// of several parts is a list in JSON, and its name is `card+shop`.
 fn read_key(
     flow: &CompiledFlow,
     window: &WindowRead,
     request: &WindowsRequest,
 ) -> Option<(String, Value)> {
     let name = key_name(flow, window);
-    let field_count = key_fields(window).len();
-    let texts: Vec<String> = match field_count {
+    let parts = window.grouping.parts();
+    let count = parts.len() + usize::from(currency_in_key(window).is_some());
+    let texts: Vec<String> = match count {
         1 => vec![request.key.clone()],
         _ => serde_json::from_str(&request.key).ok()?,
     };
-    if request.field.as_ref().is_some_and(|wanted| *wanted != name) || texts.len() != field_count {
+    let is_wanted =
+        |wanted: &String| *wanted == name || flow.key_names(window) == [wanted.as_str()];
+    if !request.field.as_ref().is_none_or(is_wanted) || texts.len() != count {
         return None;
     }
 
-    let reporting = window.money.as_ref().and_then(|money| money.currencies().reporting.as_deref());
-    let mut texts = texts.iter();
-    let key = window.key(|slot| {
-        let Some(text) = texts.next() else { return Some(Value::Text(reporting?.into())) };
-        let (_, field) = flow.schema().field(slot)?;
-        let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
-        let value =
-            read(text.as_str().into()).or_else(|| read(serde_json::from_str(text).ok()?))?;
-        flow.schema().window_key(slot, value)
+    let values = parts.iter().zip(&texts).map(|(part, text)| read_part(flow, part, text));
+    let key = key_of(values)?;
+    let Some(money) = &window.money else { return Some((name, key)) };
+
+    let currency = money.currency_field().and_then(|slot| match &money.currencies().reporting {
+        Some(code) => Some(Value::Text(code.as_str().into())),
+        None => read_field(flow, slot, texts.last()?),
     });
-    Some((name, key?))
+    Some((name, money.key(key, currency.as_ref())))
+}
+
+/// Reads a part of a key. For `network(ip)`, the text may be an address or the network itself.
+fn read_part(flow: &CompiledFlow, part: &KeyPart, text: &str) -> Option<Value> {
+    let computed = match part.fields[..] {
+        [_] => part.value(|slot| read_field(flow, slot, text)),
+        _ => None,
+    };
+    if computed.is_some() || part.field().is_some() {
+        return computed;
+    }
+
+    match part.field_type {
+        FieldType::Int => text.parse().ok().map(Value::Int),
+        FieldType::Bool => text.parse().ok().map(Value::Bool),
+        _ => Some(Value::Text(text.into())),
+    }
+}
+
+fn read_field(flow: &CompiledFlow, slot: u32, text: &str) -> Option<Value> {
+    let (_, field) = flow.schema().field(slot)?;
+    let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
+    let value = read(text.into()).or_else(|| read(serde_json::from_str(text).ok()?))?;
+    flow.schema().window_key(slot, value)
 }
 
 fn no_window(flow: &CompiledFlow) -> ClusterError {

@@ -140,6 +140,7 @@ pub fn read(function: WindowFunction, window: &str) -> WindowRead {
             "24h" => 86_400_000,
             other => panic!("{other}"),
         },
+        grouping: Default::default(),
         key_field: 0,
         value_field: value.then_some(1),
         result: FieldType::Int,

@@ -86,7 +86,9 @@ fn last_texts_of(flow: &CompiledFlow) -> Vec<Arc<WindowRead>> {
         read.function == WindowFunction::Last && is_text && mark != Some(&FieldMark::Harmless)
     };
     let is_by_unit = |read: &&Arc<WindowRead>| {
-        read.storage.unit_position.is_some() && read.key_fields().len() == 1 && !read.is_erasable()
+        read.storage.unit_position.is_some()
+            && read.grouping.parts().len() == 1
+            && !read.is_erasable()
     };
     flow.windows().iter().filter(keeps_text).filter(is_by_unit).cloned().collect()
 }

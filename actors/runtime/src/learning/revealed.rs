@@ -11,12 +11,11 @@ use verdict_rules::WindowRead;
 pub fn revealed_by<'a>(flow: &'a CompiledFlow, read: &WindowRead) -> Vec<&'a str> {
     let own = |slot| flow.schema().field(slot).map(|(name, _)| name);
     let name = read.text.strip_prefix(verdict_rules::WINDOW_PREFIX);
-    let (key, value) = match name.and_then(|name| flow.definition().windows.get(name)) {
-        Some(named) => {
-            (named.counted_key().iter().map(String::as_str).collect(), named.value.as_deref())
-        }
-        None => (flow.key_names(read), read.value_field.and_then(own)),
+    let value = match name.and_then(|name| flow.definition().windows.get(name)) {
+        Some(named) => named.value.as_deref(),
+        None => read.value_field.and_then(own),
     };
+    let key = flow.grouping_fields(read);
 
     let fields = flow.window_fields(read).into_iter();
     fields.filter(|name| !key.contains(name) || Some(*name) == value).collect()

@@ -29,6 +29,28 @@ pub fn parse_address(text: &str) -> Option<IpAddr> {
     address.or_else(|| parse_padded(text)).map(|address| address.to_canonical())
 }
 
+/// The prefix lengths by which addresses are grouped into networks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NetworkLengths {
+    /// The length for IPv4, at most 32.
+    pub v4: u8,
+    /// The length for IPv6, at most 128.
+    pub v6: u8,
+}
+
+impl NetworkLengths {
+    /// The smallest IPv4 network that is routed on the internet, and the IPv6 network of one connection.
+    pub const USUAL: Self = Self { v4: 24, v6: 64 };
+}
+
+/// Returns the network of an address as `203.0.113.0/24`. Names of series contain this text.
+#[must_use]
+pub fn network_of(text: &str, lengths: NetworkLengths) -> Option<String> {
+    let address = parse_address(text)?;
+    let length = if address.is_ipv4() { lengths.v4 } else { lengths.v6 };
+    Some(IpNet::new(address, length).ok()?.trunc().to_string())
+}
+
 /// Parses `010.001.002.003`, which the standard library refuses because C reads it as octal.
 fn parse_padded(text: &str) -> Option<IpAddr> {
     let mut parts = text.split('.');

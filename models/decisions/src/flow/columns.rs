@@ -39,11 +39,16 @@ pub struct FlowColumn {
     pub source: ColumnSource,
 }
 
-/// Returns whether a window is computed over a sensitive field. Its key does not matter.
+/// Returns whether a window is computed over a sensitive field, or its key reveals a part of one.
 pub(crate) fn is_sensitive_window(read: &WindowRead, schema: &Schema) -> bool {
-    read.value_field
-        .and_then(|slot| schema.field(slot))
-        .is_some_and(|(_, field)| field.is_sensitive())
+    let value = read.value_field.and_then(|slot| schema.field(slot));
+    value.is_some_and(|(_, field)| field.is_sensitive()) || has_revealing_key(read, schema)
+}
+
+/// Returns whether a window groups by a part of a sensitive field, such as `pan.substring(6, 7)`.
+pub(super) fn has_revealing_key(read: &WindowRead, schema: &Schema) -> bool {
+    let mut fields = read.grouping.revealed_fields().filter_map(|slot| schema.field(slot));
+    fields.any(|(_, field)| field.is_sensitive())
 }
 
 pub(super) fn is_sensitive_feature(feature: &Feature, set: &FeatureSet, schema: &Schema) -> bool {
@@ -116,7 +121,6 @@ pub(super) fn windows_of(source: ColumnSource, set: &FeatureSet) -> BTreeSet<usi
 /// The texts by which models and records name the windows and features of a flow.
 #[derive(Clone, Copy)]
 pub(super) struct Definitions<'f> {
-    pub schema: &'f Schema,
     pub set: &'f FeatureSet,
 }
 
@@ -127,8 +131,7 @@ impl Definitions<'_> {
         let mut text = format!("{}({series}", read.function.as_str());
 
         if let Some(named) = &read.named {
-            let key = named.key_fields.iter().filter_map(|slot| Some(self.schema.field(*slot)?.0));
-            let key = key.collect::<Vec<_>>().join("+");
+            let key = read.grouping.text();
             text.extend(named.flow.iter().flat_map(|flow| [" of the flow ", flow]));
             text.extend(named.has_source_key.then_some([" by ", &key]).into_iter().flatten());
         }
@@ -175,7 +178,7 @@ impl Definitions<'_> {
 
 impl CompiledFlow {
     const fn definition_texts(&self) -> Definitions<'_> {
-        Definitions { schema: &self.schema, set: &self.features }
+        Definitions { set: &self.features }
     }
 
     /// Returns the fields, then the named windows, then the features.

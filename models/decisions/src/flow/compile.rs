@@ -10,7 +10,7 @@ mod models;
 mod snoozes;
 mod windows;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use indexmap::IndexMap;
@@ -504,9 +504,13 @@ impl<'a> Compiler<'a> {
                 member("rates", &json(serde_json::to_value(money.currencies().rates())));
             }
         }
-        // The definition has the text of features, but not the entries that they read.
-        for feature in self.definition.features.values() {
-            let names = verdict_config::kinds::ExpressionNames::parse(feature.expression());
+        // The definition has the text of features and keys, but not the entries that they read.
+        let read_by = self.windows.iter().map(|read| &*read.grouping);
+        let keys = read_by.chain(self.counters.iter().map(WindowCounter::key));
+        let key_texts = keys.flat_map(|key| key.parts()).map(|part| part.text.as_str());
+        let features = self.definition.features.values().map(|feature| feature.expression());
+        for expression in features.chain(key_texts.collect::<BTreeSet<_>>()) {
+            let names = verdict_config::kinds::ExpressionNames::parse(expression);
             for list in names.lists.iter().filter_map(|it| self.dependencies.lists.get(it)) {
                 let digest = list.digest(self.dependencies.limits.evaluation);
                 let whole = || json(serde_json::to_value(list.as_ref()));

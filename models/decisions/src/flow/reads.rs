@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use verdict_rules::{WindowFunction, WindowRead};
 
+use super::columns::has_revealing_key;
 use super::{ColumnSource, CompiledFlow};
 
 impl CompiledFlow {
@@ -13,6 +14,7 @@ impl CompiledFlow {
             .windows
             .iter()
             .find(|it| it.text == fact && it.function == WindowFunction::Distinct);
+        let window = window.filter(|read| !has_revealing_key(read, &self.schema));
         let field = window.and_then(|read| self.schema.field(read.value_field?));
         field.is_some_and(|(name, field)| {
             field.indexed || self.definition.unit.as_deref() == Some(name)
@@ -66,7 +68,7 @@ impl CompiledFlow {
         names
     }
 
-    /// It has those of counted flows, too. A window's key alone is not read.
+    /// It has those of counted flows, too. A field that is a window's key by itself is not read.
     fn fields_of_derived(&self, with_distinct: bool) -> BTreeSet<&str> {
         let of_features =
             self.features.features.iter().flat_map(|it| it.reads.fields.iter().copied());
@@ -82,15 +84,18 @@ impl CompiledFlow {
             .iter()
             .filter(|read| reads_value(read))
             .filter_map(|read| read.value_field);
-        let slots = of_features.chain(of_models).chain(of_windows);
+        let of_keys = self.windows.iter().flat_map(|read| read.grouping.computed_from());
+        let slots = of_features.chain(of_models).chain(of_windows).chain(of_keys);
         let mut names: BTreeSet<&str> =
             slots.filter_map(|slot| Some(self.schema.field(slot)?.0)).collect();
-        for (window, read) in self.definition.windows.values().zip(&self.windows) {
+        for (window, counter) in self.definition.windows.values().zip(&self.counters) {
+            let read = counter.read();
             names.extend(window.value.as_deref().filter(|_| reads_value(read)));
             // Two different keys compare the values of two fields.
             if window.counted_key() != window.key.fields() {
-                let both = window.counted_key().iter().chain(window.key.fields());
-                names.extend(both.map(String::as_str));
+                let counted = counter.key().fields().iter();
+                names.extend(counted.filter_map(|slot| Some(counter.schema().field(*slot)?.0)));
+                names.extend(self.key_names(read));
             }
             let condition = window.condition.as_deref().unwrap_or_default();
             let words = condition.split(|one: char| !one.is_alphanumeric() && one != '_');

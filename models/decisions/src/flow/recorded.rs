@@ -94,7 +94,9 @@ impl CompiledFlow {
     /// Returns the position of the window that has the values of a window of another version.
     pub(crate) fn position_of(&self, version: &Self, read: &WindowRead) -> Option<usize> {
         let key = version.key_names(read);
-        let has_key = |own: &WindowRead| self.key_names(own) == key;
+        let has_key = |own: &WindowRead| {
+            self.key_names(own) == key && own.grouping.text() == read.grouping.text()
+        };
         let is_same = |own: &Arc<WindowRead>| own.has_same_value(read) && has_key(own);
         // A flow may read one series both exactly and not.
         let alike = self.windows.iter().position(|own| is_same(own) && own.exact == read.exact);

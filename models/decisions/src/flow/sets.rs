@@ -7,6 +7,7 @@ use verdict_rules::{CompiledRuleSet, DerivedFacts, Phase, WindowFunction, Window
 
 use verdict_config::Schema;
 
+use super::columns::has_revealing_key;
 use super::unchecked_rules::UncheckedRule;
 
 /// A compiled rule set and its role in a flow.
@@ -119,11 +120,12 @@ impl FlowSet {
 }
 
 /// Returns whether a window reveals a sensitive value. A sum, an extreme or a mean does; a count
-/// does not.
+/// does only by its key.
 fn window_is_sensitive(window: &WindowRead, schema: &Schema) -> bool {
     let tells = !matches!(window.function, WindowFunction::Count | WindowFunction::Distinct);
     let field = window.value_field.and_then(|slot| schema.field(slot));
-    tells && field.is_some_and(|(_, field)| field.is_sensitive())
+    (tells && field.is_some_and(|(_, field)| field.is_sensitive()))
+        || has_revealing_key(window, schema)
 }
 
 /// Assigns names and ranks to the rules of all sets. The order of the sets has no effect.

@@ -80,9 +80,21 @@ impl CompiledFlow {
         if let Some(counter) = self.counters.iter().find(|it| it.read().text == read.text) {
             return counter.fields().map(|(name, _)| name).collect();
         }
-        let slots =
-            std::iter::once(read.key_field).chain(read.value_field).chain(read.currency_field());
+        let keys = read.key_fields().iter().copied();
+        let slots = keys.chain(read.value_field).chain(read.currency_field());
         slots.filter_map(|slot| Some(self.schema.field(slot)?.0)).collect()
+    }
+
+    /// Returns the names of the counted flow's fields by which a window only groups its events.
+    #[must_use]
+    pub fn grouping_fields(&self, read: &WindowRead) -> Vec<&str> {
+        let counter = self.counters.iter().find(|counter| counter.read().text == read.text);
+        let schema = counter.map_or(&self.schema, WindowCounter::schema);
+        let key = counter.map_or(&*read.grouping, WindowCounter::key);
+
+        let mut slots = key.fields().to_vec();
+        slots.retain(|slot| key.revealed_fields().all(|revealed| revealed != *slot));
+        slots.into_iter().filter_map(|slot| Some(schema.field(slot)?.0)).collect()
     }
 
     /// Returns the part of another flow that this flow was compiled against: a flow without rules,

@@ -9,7 +9,6 @@ use verdict_config::definition::LevelThresholds;
 use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, EvaluationVersion, Facts, FieldType, TimestampMs, Value};
-use verdict_rules::window::key_of;
 use verdict_rules::{RuleMask, WindowRead};
 
 use super::enforcement::Origin;
@@ -311,17 +310,20 @@ impl CompiledFlow {
             if keys.iter().any(|(known, _)| known.key_field == read.key_field) {
                 continue;
             }
-            let key = key_of(read.key_fields().iter().copied().map(value_of));
+            let key = read.grouping.value(value_of);
             keys.extend(key.map(|key| (read, key)));
         }
         // A request also adds under each `source_key`, which later requests read as their key.
-        for (window, read) in self.definition.windows.values().zip(&self.windows) {
+        for (window, counter) in self.definition.windows.values().zip(&self.counters) {
+            let read = counter.read();
+            if window.source_key.is_none() || read.counted_flow(&self.name) != &*self.name {
+                continue;
+            }
             let added = || {
-                let names = window.source_key.as_ref()?.fields().iter();
-                let key = key_of(names.map(|name| value_of(self.schema.slot(name)?)))?;
+                let key = counter.key().value(value_of)?;
                 Some((self.windows.iter().find(|first| first.key_field == read.key_field)?, key))
             };
-            keys.extend(added().filter(|_| read.counted_flow(&self.name) == &*self.name));
+            keys.extend(added());
         }
         keys
     }

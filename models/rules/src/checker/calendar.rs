@@ -2,9 +2,9 @@
 
 use verdict_config::{Code, EvaluationVersion};
 
-use super::{Checker, Typed, describe_node};
+use super::{Checker, Typed};
 use crate::calendar::{CalendarPart, Zone};
-use crate::expression::{Term, Type};
+use crate::expression::{Term, Type, ZoneTerm};
 use crate::syntax::{Node, NodeKind};
 
 /// The value that a call reads from a time.
@@ -43,7 +43,7 @@ impl Checker<'_, '_> {
         };
         let time = self.time(time);
         let zone = match zone {
-            None => Zone::Utc,
+            None => ZoneTerm::Fixed(Zone::Utc),
             Some(zone) => self.zone(zone)?,
         };
         let time = Box::new(time?);
@@ -60,17 +60,12 @@ impl Checker<'_, '_> {
         self.builder.environment.limits.evaluation >= version
     }
 
-    fn zone(&mut self, node: &Node) -> Option<Zone> {
+    fn zone(&mut self, node: &Node) -> Option<ZoneTerm> {
         let NodeKind::Text(name) = &node.kind else {
-            let message = format!(
-                "expected a time zone in quotes (\"Europe/Berlin\"), found {}: zones are checked \
-                 when the rule is published",
-                describe_node(node)
-            );
-            return self.add_type_fault(node, &message);
+            return self.text(node).map(|name| ZoneTerm::Named(Box::new(name)));
         };
         match Zone::named(name) {
-            Ok(zone) => Some(zone),
+            Ok(zone) => Some(ZoneTerm::Fixed(zone)),
             Err(message) => {
                 self.add_fault(Code::UnknownReference, node, &message);
                 None

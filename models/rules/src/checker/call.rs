@@ -1,5 +1,8 @@
 //! Type checks of calls: functions over texts, lists, tables and times.
 
+use std::ops::RangeInclusive;
+
+use verdict_config::matching::NetworkLengths;
 use verdict_config::{Code, EvaluationVersion, FieldType, TimestampMs};
 
 use super::calendar::is_calendar;
@@ -10,13 +13,15 @@ use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 43] = [
+const FUNCTIONS: [&str; 45] = [
     "contains",
     "startsWith",
     "endsWith",
     "matches",
     "lower",
     "email_domain",
+    "network",
+    "substring",
     "size",
     "has",
     "keywords",
@@ -75,6 +80,10 @@ impl Checker<'_, '_> {
             ("email_domain", [address]) => {
                 Some(Typed::Term(Term::EmailDomain(Box::new(self.text(address)?)), Type::Text))
             }
+            ("network", [address, lengths @ ..]) if lengths.len() <= 2 => {
+                self.network(address, lengths)
+            }
+            ("substring", [text, start, end]) => self.substring(text, start, end),
             ("size", [of]) => self.size(of),
             ("keywords", [list, field]) => self.keywords(node, list, field),
             ("known_share", [list, text]) => self.known_share(list, text),
@@ -207,7 +216,7 @@ impl Checker<'_, '_> {
         )
     }
 
-    fn text(&mut self, node: &Node) -> Option<Term> {
+    pub(super) fn text(&mut self, node: &Node) -> Option<Term> {
         match self.check(node, None)? {
             Typed::Term(term, Type::Text) => Some(term),
             other => {
@@ -257,6 +266,42 @@ impl Checker<'_, '_> {
                 None
             }
         }
+    }
+
+    /// Checks a node that must be a whole number in a range.
+    fn literal_within(&mut self, node: &Node, range: RangeInclusive<u8>) -> Option<u8> {
+        let number = match &node.kind {
+            NodeKind::Number(text) => text.parse::<u8>().ok(),
+            _ => None,
+        };
+        number.filter(|number| range.contains(number)).or_else(|| {
+            let message = format!(
+                "expected a number from {} to {}, found {}",
+                range.start(),
+                range.end(),
+                describe_node(node)
+            );
+            self.add_type_fault(node, &message)
+        })
+    }
+
+    fn network(&mut self, address: &Node, given: &[Node]) -> Option<Typed> {
+        let address = Box::new(self.text(address)?);
+        let mut lengths = NetworkLengths::USUAL;
+        if let Some(node) = given.first() {
+            lengths.v4 = self.literal_within(node, 1..=32)?;
+        }
+        if let Some(node) = given.get(1) {
+            lengths.v6 = self.literal_within(node, 1..=128)?;
+        }
+        Some(Typed::Term(Term::Network(address, lengths), Type::Text))
+    }
+
+    fn substring(&mut self, text: &Node, start: &Node, end: &Node) -> Option<Typed> {
+        let text = Box::new(self.text(text)?);
+        let start = self.literal_within(start, 0..=u8::MAX - 1)?;
+        let end = self.literal_within(end, start + 1..=u8::MAX)?;
+        Some(Typed::Term(Term::Substring(text, usize::from(start)..usize::from(end)), Type::Text))
     }
 
     fn size(&mut self, of: &Node) -> Option<Typed> {
@@ -421,6 +466,8 @@ fn usage(name: &str) -> Option<&'static str> {
         "matches" => "matches(text, r\"pattern\")",
         "lower" => "lower(text)",
         "email_domain" => "email_domain(address)",
+        "network" => "network(ip), or network(ip, 16, 48) with the lengths for IPv4 and IPv6",
+        "substring" => "text.substring(0, 6)",
         "size" => "size(text or set)",
         "keywords" => "keywords(\"list\", field)",
         "known_share" => "known_share(\"list\", text)",

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::window::key_nodes;
 use super::{Checker, Typed};
 use crate::expression::{Term, Type};
 use crate::syntax::{Node, NodeKind, Operator};
@@ -36,11 +37,15 @@ impl Checker<'_, '_> {
             NodeKind::Call(name, arguments) if name.starts_with("window_") => {
                 let mut functions = WindowFunction::ALL.into_iter();
                 let function = functions.find(|function| function.as_str() == &**name)?;
-                let field = |position: usize| match &arguments.get(position)?.kind {
+                let field = |node: &Node| match &node.kind {
                     NodeKind::Name(name) => environment.schema.slot(name),
                     _ => None,
                 };
-                money.would_mix(function, &[field(1)?], field(2)?).then(|| Arc::clone(money))
+                let key: Vec<Slot> =
+                    key_nodes(arguments.get(1)?).iter().filter_map(field).collect();
+                money
+                    .would_mix(function, &key, field(arguments.get(2)?)?)
+                    .then(|| Arc::clone(money))
             }
             NodeKind::Call(_, parts) => parts.iter().find_map(|part| self.money_of_windows(part)),
             NodeKind::Negate(inner) => self.money_of_windows(inner),

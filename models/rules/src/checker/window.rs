@@ -1,13 +1,24 @@
 //! Type checks of windows: their calls, and the names that a flow gives them.
 
+use std::sync::Arc;
+
 use verdict_config::{Code, FieldType};
 
-use super::{Checker, Typed, describe_node};
+use super::{Checker, Typed, compile_key_part, describe_node};
 use crate::duration;
+use crate::grouping_key::PARTS_MAX;
 use crate::resources::{window_result, window_value_problem};
 use crate::syntax::{Node, NodeKind};
 use crate::unknown_names::unknown_name;
-use crate::{Slot, WINDOW_PREFIX, WindowFunction, WindowRead};
+use crate::{GroupingKey, KeyPart, Slot, WINDOW_PREFIX, WindowFunction, WindowRead};
+
+/// Returns the parts of a call's key, which may be a list.
+pub(super) fn key_nodes(key: &Node) -> &[Node] {
+    match &key.kind {
+        NodeKind::List(parts) => parts,
+        _ => std::slice::from_ref(key),
+    }
+}
 
 impl Checker<'_, '_> {
     /// Checks a name of the form `windows.NAME`.
@@ -56,19 +67,21 @@ impl Checker<'_, '_> {
         };
         let mark = self.reads.len();
         let window_ms = self.window_ms(length);
-        let key_field = self.fact(key);
+        let grouping = self.grouping_key(key);
         let value_field = value.map(|value| self.fact(value));
         // A window's value is a fact of its own. The rule does not read the facts that it is
         // computed from.
         self.reads.truncate(mark);
-        let (window_ms, key_field) = (window_ms?, key_field?);
-        if self.is_derived(key_field.0)
+        let window_ms = window_ms?;
+        let grouping = grouping?;
+        if grouping.fields().iter().any(|slot| self.is_derived(*slot))
             || value_field.flatten().is_some_and(|(slot, _)| self.is_derived(slot))
         {
             return self.add_type_fault(node, "windows count input fields, not what stages derive");
         }
-        if matches!(key_field.1, FieldType::Set | FieldType::Parties) {
-            return self.add_type_fault(key, "a set cannot be the key of a window");
+        if let Some(fault) = grouping.find_fault() {
+            self.add_fault(fault.code, key, &fault.message);
+            return None;
         }
         let value_field = match value_field {
             Some(found) => Some(found?),
@@ -83,13 +96,16 @@ impl Checker<'_, '_> {
         let length = duration::canonical(window_ms);
         let rest: String = arguments.iter().skip(1).map(|node| format!(", {node}")).collect();
         let money = self.builder.environment.money.filter(|money| {
-            value_field.is_some_and(|(value, _)| money.would_mix(function, &[key_field.0], value))
+            value_field.is_some_and(|(value, _)| {
+                money.would_mix(function, &grouping.plain_fields(), value)
+            })
         });
         Some(WindowRead {
             money: money.cloned(),
             function,
             window_ms,
-            key_field: key_field.0,
+            key_field: grouping.number(),
+            grouping: Arc::new(grouping),
             value_field: value_field.map(|(slot, _)| slot),
             result: window_result(function, value_field.map(|(_, of)| of)),
             text: format!("{}(\"{length}\"{rest})", function.as_str()),
@@ -97,6 +113,22 @@ impl Checker<'_, '_> {
             named: None,
             storage: Default::default(),
         })
+    }
+
+    fn grouping_key(&mut self, node: &Node) -> Option<GroupingKey> {
+        // One part too many is enough for the fault.
+        let nodes = key_nodes(node).iter().take(PARTS_MAX + 1);
+        nodes.map(|part| self.key_part(part)).collect::<Option<_>>().map(GroupingKey::new)
+    }
+
+    fn key_part(&mut self, node: &Node) -> Option<KeyPart> {
+        if let NodeKind::Name(name) = &node.kind {
+            let (slot, field_type) = self.fact(node)?;
+            return Some(KeyPart::from_field(name, slot, field_type));
+        }
+
+        let compiled = compile_key_part(node, self.text, self.path, self.builder.environment);
+        compiled.map_err(|faults| self.faults.extend(faults)).ok()
     }
 
     fn is_derived(&self, slot: Slot) -> bool {

@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 
 use rust_decimal::Decimal;
+use verdict_config::matching::network_of;
 use verdict_config::{EvaluationVersion, Value, email_domain};
 
 use super::{Evaluator, Kleene, convert};
 use crate::arithmetic;
+use crate::calendar::Zone;
 use crate::cost;
-use crate::expression::{Arithmetic, Constant, Constants, Relation, Term, Type};
+use crate::expression::{Arithmetic, Constant, Constants, Relation, Term, Type, ZoneTerm};
 use crate::folding;
 use crate::{Slot, UnknownCause};
 
@@ -118,6 +120,17 @@ impl<'a> Evaluator<'a, '_> {
         }
     }
 
+    fn zone(&mut self, zone: &'a ZoneTerm) -> Result<Cow<'a, Zone>, UnknownCause> {
+        match zone {
+            ZoneTerm::Fixed(zone) => Ok(Cow::Borrowed(zone)),
+            ZoneTerm::Named(name) => {
+                let name = self.text(name)?;
+                self.charge(cost::LOOKUP);
+                Zone::find(&name).map(Cow::Owned).ok_or(UnknownCause::UnknownZone)
+            }
+        }
+    }
+
     pub(crate) fn term(&mut self, term: &'a Term) -> Valued<'a> {
         self.charge(cost::STEP);
         match term {
@@ -188,6 +201,21 @@ impl<'a> Evaluator<'a, '_> {
                 let domain = email_domain(&address).ok_or(UnknownCause::NotAnAddress)?;
                 Ok(Operand::Text(Cow::Owned(domain)))
             }
+            Term::Network(inner, lengths) => {
+                let address = self.text(inner)?;
+                self.charge(cost::NETWORK);
+                let network = network_of(&address, *lengths).ok_or(UnknownCause::NotAnIpAddress)?;
+                Ok(Operand::Text(Cow::Owned(network)))
+            }
+            Term::Substring(inner, range) => {
+                let text = self.text(inner)?;
+                self.charge(cost::text(text.len() as u64));
+                let part: String = text.chars().take(range.end).skip(range.start).collect();
+                if part.chars().count() < range.len() {
+                    return Err(UnknownCause::TooShort);
+                }
+                Ok(Operand::Text(Cow::Owned(part)))
+            }
             Term::KnownShare { vocabulary, text } => {
                 let text = self.text(text)?;
                 self.charge(cost::scan(text.len() as u64));
@@ -206,11 +234,13 @@ impl<'a> Evaluator<'a, '_> {
             }
             Term::CalendarPart { part, zone, time } => {
                 let at = self.int(time)?;
-                self.charge(part.cost_units(zone));
-                part.read(at, zone).map(Operand::Int)
+                let zone = self.zone(zone)?;
+                self.charge(part.cost_units(&zone));
+                part.read(at, &zone).map(Operand::Int)
             }
             Term::CalendarDate { zone, time } => {
                 let at = self.int(time)?;
+                let zone = self.zone(zone)?;
                 self.charge(cost::CALENDAR);
                 zone.date(at).map(|date| Operand::Text(Cow::Owned(date)))
             }

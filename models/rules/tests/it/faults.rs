@@ -101,7 +101,7 @@ fn time_zones_are_checked_when_a_rule_is_published() {
     );
     check("as_of.getHours(\"Europe/Berln\") > 5", Code::UnknownReference, "\"Europe/Berlin\"?");
     check("as_of.date(\"+25:00\") == \"\"", Code::UnknownReference, "is no offset from UTC");
-    check("as_of.getHours(country) > 5", Code::RuleType, "expected a time zone in quotes");
+    check("as_of.getHours(count) > 5", Code::RuleType, "count is int, expected a text");
     check("country.getMonth() > 5", Code::RuleType, "country is text, expected a time");
     check("as_of.getMonth(\"UTC\", 1) > 5", Code::RuleType, "getMonth does not take 3 arguments");
     check("as_of.getmonth() > 5", Code::RuleSyntax, "did you mean \"getMonth\"?");

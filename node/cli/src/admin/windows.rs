@@ -11,13 +11,13 @@ use crate::output::{HEAD, Output, WARN, as_text};
 /// Arguments of `windows`.
 #[derive(Debug, Args)]
 pub struct WindowsArgs {
-    /// The value of the grouping key, such as a card's id; `-` reads it from standard input.
+    /// The value of the grouping key, such as a card's id, or an address for `network(ip)`; `-` reads it from standard input.
     #[arg(value_name = "KEY", allow_negative_numbers = true)]
     window_key: String,
     /// The flow that reads the windows.
     #[arg(long, value_name = "FLOW")]
     flow: String,
-    /// Only the windows whose grouping key is this field.
+    /// Only the windows whose grouping key is this field or expression, or is computed from this field.
     #[arg(long, value_name = "FIELD")]
     field: Option<String>,
 }

@@ -3,9 +3,14 @@
 use indexmap::IndexMap;
 use serde_json::{Map, Value as Json, json};
 use verdict_config::cell::NumberUnit;
-use verdict_history_files::design::{Candidate, Design, Formula, Window};
+use verdict_history_files::design::{Candidate, Design, FieldDesign, Formula, Window};
 
 use crate::output::Output;
+
+/// Returns the fields that come from columns, with their positions.
+fn columns(design: &Design) -> impl Iterator<Item = (usize, &FieldDesign)> {
+    design.fields.iter().enumerate().filter(|(_, field)| field.computed.is_none())
+}
 
 /// Returns the fields that the flow has. Reports sum its first money, so no other precedes the main one.
 pub(super) fn fields(design: &Design) -> Vec<usize> {
@@ -16,7 +21,7 @@ pub(super) fn fields(design: &Design) -> Vec<usize> {
             || design.currency == Some(*at)
             || design.kept().any(|it| it.fields.contains(at))
     };
-    let mut kept: Vec<usize> = (0..design.fields.len()).filter(is_kept).collect();
+    let mut kept: Vec<usize> = columns(design).map(|(at, _)| at).filter(is_kept).collect();
     kept.sort_by_key(|at| {
         design.fields[*at].unit == Some(NumberUnit::Money) && Some(*at) < design.money
     });
@@ -32,7 +37,13 @@ pub(super) fn is_input(design: &Design, field: usize) -> bool {
 }
 
 pub(super) fn is_key(design: &Design, field: usize) -> bool {
-    let has_key = |it: &Candidate| matches!(&it.formula, Formula::Window(window) if window.key.contains(&field));
+    let reads_field = |part: &usize| {
+        design.fields[*part].computed.as_ref().map_or(*part, |computed| computed.field) == field
+    };
+    let has_key = |candidate: &Candidate| match &candidate.formula {
+        Formula::Window(window) => window.key.iter().any(reads_field),
+        Formula::Field(_) | Formula::Feature(_) => false,
+    };
     design.unit == Some(field) || design.kept().any(has_key)
 }
 
@@ -43,7 +54,7 @@ pub(super) fn windows_by_key(design: &Design) -> IndexMap<String, Vec<(&Candidat
             let key = if window.key.is_empty() {
                 "all decisions".to_owned()
             } else {
-                design.names(&window.key).join(" and ")
+                design.key_texts(&window.key).join(" and ")
             };
             groups.entry(key).or_default().push((candidate, window));
         }
@@ -53,7 +64,7 @@ pub(super) fn windows_by_key(design: &Design) -> IndexMap<String, Vec<(&Candidat
 
 fn left_out(design: &Design) -> Vec<(&str, &str)> {
     let kept = fields(design);
-    let others = design.fields.iter().enumerate().filter(|(at, _)| !kept.contains(at));
+    let others = columns(design).filter(|(at, _)| !kept.contains(at));
     let others =
         others.map(|(_, it)| (it.column().unwrap_or(&it.name), "it only repeats who the unit is"));
     design.left_out.iter().map(|(column, cause)| (column.as_str(), *cause)).chain(others).collect()

@@ -1,6 +1,7 @@
 //! The notes on cells that a flow's fields may read otherwise than the user expects.
 
 use verdict_config::definition::FlowDefinition;
+use verdict_config::kinds::ExpressionNames;
 use verdict_config::{FieldType, ObjectKind};
 use verdict_tables::{Fields, TableReader};
 
@@ -70,6 +71,11 @@ pub fn read_keys(client: &mut HttpClient, flow: &FlowDefinition) -> Result<Vec<S
     }
     let text = serde_json::Value::from(texts).to_string().replace("\\n", " ");
     // The key is the second argument of a call.
-    let called = text.split("window_").skip(1).filter_map(|call| call.split([',', ')']).nth(1));
-    Ok(called.map(|name| name.trim().to_owned()).chain(flow.named_keys()).collect())
+    let called = text.split("window_").skip(1).filter_map(|call| {
+        let (_, rest) = call.split_once(',')?;
+        let ends: &[char] = if rest.trim_start().starts_with('[') { &[']'] } else { &[',', ')'] };
+        rest.split(ends).next()
+    });
+    let names = called.flat_map(|key| ExpressionNames::parse(key).names);
+    Ok(names.chain(flow.named_keys()).collect())
 }

@@ -259,8 +259,13 @@ pub(super) fn default_columns(flow: &CompiledFlow, later: &[&str]) -> Vec<String
             windows.iter().filter_map(|at| flow.windows().get(*at)?.value_field).collect();
         match column.source {
             ColumnSource::Field(slot) => {
-                let is_key = definition.unit.as_deref() == Some(&*column.name)
-                    || flow.windows().iter().any(|read| read.key_fields().contains(&slot));
+                // A number stays an input if only an expression in a key reads it.
+                let is_number = column.field_type.is_number();
+                let mut parts = flow.windows().iter().flat_map(|read| read.grouping.parts());
+                let is_in_key = parts.any(|part| {
+                    part.field() == Some(slot) || (!is_number && part.fields.contains(&slot))
+                });
+                let is_key = definition.unit.as_deref() == Some(&*column.name) || is_in_key;
                 if !definition.all_fields()[&*column.name].learn.unwrap_or(!is_key) {
                     return false;
                 }
@@ -281,6 +286,7 @@ pub(super) fn default_columns(flow: &CompiledFlow, later: &[&str]) -> Vec<String
         }
 
         let keys = windows.iter().filter_map(|at| flow.windows().get(*at));
+        slots.extend(keys.clone().flat_map(|read| read.grouping.revealed_fields()));
         let is_read = |slot: u32| {
             slots.contains(&slot) || keys.clone().any(|read| read.key_fields().contains(&slot))
         };

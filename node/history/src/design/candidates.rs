@@ -107,10 +107,28 @@ impl Design {
         })
     }
 
+    /// Returns the parts of a key as a flow has them.
+    #[must_use]
+    pub fn key_texts(&self, key: &[usize]) -> Vec<&str> {
+        let fields = key.iter().map(|position| &self.fields[*position]);
+        let texts =
+            fields.map(|field| field.computed.as_ref().map_or(&field.name, |key| &key.text));
+        texts.map(String::as_str).collect()
+    }
+
     /// Returns a window as a flow has it.
     #[must_use]
     pub fn written(&self, window: &Window) -> Json {
-        let key = |fields: &[usize]| match self.names(fields)[..] {
+        self.write(window, Self::key_texts)
+    }
+
+    /// Returns a window with the parts of its keys as `spell` writes them.
+    pub(super) fn write<'d>(
+        &'d self,
+        window: &Window,
+        spell: impl Fn(&'d Self, &[usize]) -> Vec<&'d str>,
+    ) -> Json {
+        let key = |fields: &[usize]| match spell(self, fields)[..] {
             [name] => json!(name),
             ref names => json!(names),
         };

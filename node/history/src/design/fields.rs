@@ -38,12 +38,35 @@ pub struct FieldDesign {
     pub is_identity: bool,
     /// Whether it has personal data, which records must encrypt.
     pub is_personal: bool,
+    /// Set for a key that the flow computes, and that is no field of it.
+    pub computed: Option<ComputedKey>,
     /// The number of rows with a value.
     pub(super) rows: usize,
     pub(super) cells: ColumnSurvey,
 }
 
+/// An expression by which windows group.
+#[derive(Debug)]
+pub struct ComputedKey {
+    /// The field that it reads.
+    pub field: usize,
+    /// The expression.
+    pub text: String,
+}
+
 impl FieldDesign {
+    /// Returns the network or the domain of the field at a position as a key, if it has one.
+    pub(super) fn grouped(&self, position: usize) -> Option<Self> {
+        let (function, ending) = if self.has_addresses() {
+            ("network", "network")
+        } else {
+            self.cells.has_emails().then_some(("email_domain", "domain"))?
+        };
+        let cells = self.cells.grouped(format!("{:.50}_{ending}", self.name));
+        let computed = ComputedKey { field: position, text: format!("{function}({})", self.name) };
+        Some(Self { computed: Some(computed), ..Self::new(cells) })
+    }
+
     fn new(cells: ColumnSurvey) -> Self {
         let (name, field_type) = (cells.field.clone(), cells.written_type());
         let mut field = Self {
@@ -53,6 +76,7 @@ impl FieldDesign {
             distinct: 0,
             is_identity: false,
             is_personal: false,
+            computed: None,
             rows: 0,
             cells,
         };

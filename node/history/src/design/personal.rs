@@ -19,6 +19,7 @@ const BUSINESS_WORDS: &str = "merchant shop store terminal seller business compa
 const HARMLESS_ENDINGS: &str = "mcc country currency category type channel language";
 /// With these, a column is about such a value, and does not have it.
 const DERIVED_WORDS: &str = "has is same new per count age days since";
+const VERSION_WORDS: &str = "version ver build release firmware sdk";
 /// A column with fewer values tells no people apart.
 const VALUES_MIN: usize = 10;
 
@@ -29,9 +30,15 @@ impl FieldDesign {
             && !has_word(&self.name, DERIVED_WORDS)
     }
 
+    /// Returns whether it has IP addresses. A version such as `17.2.1.4` has their form too.
+    pub(super) fn has_addresses(&self) -> bool {
+        self.cells.has_addresses() && !has_word(&self.name, VERSION_WORDS)
+    }
+
     pub(super) fn looks_personal(&self) -> bool {
         self.cells.has_emails()
             || self.cells.has_card_numbers()
+            || self.has_addresses()
             || self.has_identifiers(PERSONAL_ENDINGS)
             || (is_named(&self.name, "name")
                 && self.distinct >= VALUES_MIN
@@ -65,7 +72,8 @@ impl FieldDesign {
     /// Returns whether analysts search and block by the field, so that it stays even if no model reads it.
     #[must_use]
     pub fn is_contact(&self) -> bool {
-        let has_form = self.cells.has_emails() || self.cells.has_card_numbers();
+        let has_form =
+            self.cells.has_emails() || self.cells.has_card_numbers() || self.has_addresses();
         self.field_type == FieldType::Symbol
             && ((has_form && self.distinct > 1) || self.has_identifiers(CONTACT_ENDINGS))
     }
@@ -85,6 +93,7 @@ impl FieldDesign {
     pub fn example_text(&self) -> Option<&str> {
         let text = match self.is_personal {
             true if self.cells.has_emails() => "someone@example.com",
+            true if self.has_addresses() => "192.0.2.1",
             true if self.is_text() => "example",
             true => "",
             false => &self.cells.example,

@@ -13,6 +13,7 @@ const LENGTHS_MS: [i64; 8] =
 /// Maximum keys with windows, and the same for categories, times and other amounts.
 const FIELDS_MAX: usize = 8;
 const PLACES_MAX: usize = 3;
+const COMPUTED_KEYS_MAX: usize = 4;
 
 /// A length, or `None` for ever.
 type Over = Option<DurationMs>;
@@ -85,6 +86,27 @@ impl Design {
         }
         self.propose_places(unit);
         self.propose_texts();
+        self.propose_computed_keys(unit);
+    }
+
+    /// Adds the windows by networks and domains. Their keys come last, so nothing else takes them for fields.
+    fn propose_computed_keys(&mut self, unit: Option<usize>) {
+        let symbols = self.fields.iter().enumerate();
+        let symbols = symbols.filter(|(_, field)| field.field_type == FieldType::Symbol);
+        let keys = symbols.filter_map(|(position, field)| {
+            let key = field.grouped(position)?;
+            let is_new = self.fields.iter().all(|other| other.name != key.name);
+            let merges_values = (2..field.distinct).contains(&key.distinct);
+            // A few domains have most customers, so their counts seldom help.
+            let prior = if field.has_addresses() { Usual } else { Possible };
+            (is_new && merges_values).then_some((key, prior))
+        });
+
+        for (key, prior) in keys.take(COMPUTED_KEYS_MAX).collect::<Vec<_>>() {
+            let position = self.fields.len();
+            self.fields.push(key);
+            self.by(&[position], &[position]).propose_group(unit, prior);
+        }
     }
 
     fn propose_fields(&mut self) {
@@ -477,6 +499,21 @@ impl Proposer<'_> {
         self.feature("share", "Share of the traffic", &ratio(&own, &all), prior);
         self.frauds(None, None, [Part, prior]);
         self.amount("mean", "Mean", [Part, Possible]);
+    }
+
+    /// Adds what shows an attack from one network or domain: a burst, many units, and earlier frauds.
+    fn propose_group(&mut self, unit: Option<usize>, prior: Prior) {
+        for (position, over) in self.lengths.clone().into_iter().enumerate() {
+            self.count(over, if position == 0 { prior } else { Possible });
+        }
+        if let Some(unit) = unit {
+            let what = format!("Different {}", self.design.fields[unit].name);
+            self.window("distinct", &what, self.lengths[0], Some(unit), Possible);
+            self.window("distinct", &what, self.longest, Some(unit), Possible);
+        }
+        self.frauds(None, None, [prior; 2]);
+        self.window("since_last", "Seconds since the last decision", self.longest, None, Possible);
+        self.window("first_seen", "Seconds since the first decision", None, None, Possible);
     }
 
     fn propose_other_side(&mut self) {

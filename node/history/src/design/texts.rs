@@ -49,7 +49,7 @@ impl Design {
         let mut mismatches = Vec::new();
         for (position, &one) in symbols.iter().enumerate() {
             let cells = &self.fields[one].cells;
-            if cells.has_emails() && count_values(cells.domains.iter().copied()).len() > 1 {
+            if cells.has_emails() && count_values(cells.groups.iter().copied()).len() > 1 {
                 self.add_text_feature(TextFeature::Domain(one));
             }
 
@@ -91,7 +91,7 @@ impl Design {
     pub(super) fn text_value(&self, feature: TextFeature, row: usize) -> f64 {
         match feature {
             TextFeature::Domain(field) => {
-                self.fields[field].cells.domains.get(row).copied().unwrap_or(f64::NAN)
+                self.fields[field].cells.groups.get(row).copied().unwrap_or(f64::NAN)
             }
             TextFeature::Mismatch(one, other) => {
                 let [one, other] = [one, other].map(|field| self.fields[field].cells.values[row]);

@@ -123,7 +123,10 @@ impl Design {
             let candidate = &self.candidates[*at];
             fields.extend(candidate.fields.iter().copied());
             match &candidate.formula {
-                Formula::Window(window) => flow["windows"][&candidate.name] = self.written(window),
+                // The survey has the values of a computed key, so the trial takes it as a field.
+                Formula::Window(window) => {
+                    flow["windows"][&candidate.name] = self.write(window, Self::names);
+                }
                 Formula::Feature(text) => flow["features"][&candidate.name] = json!(text),
                 Formula::Field(_) => {}
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use verdict_config::cell::{
     NumberUnit, Spelling, SpellingEvidence, parse_bool, without_point_zero,
 };
+use verdict_config::matching::{NetworkLengths, network_of};
 use verdict_config::{FieldType, email_domain};
 use verdict_tables::TableReader;
 
@@ -20,8 +21,8 @@ pub(crate) struct ColumnSurvey {
     pub field: String,
     /// For each row a number, the milliseconds of a time, the number of a text, or NaN.
     pub values: Vec<f64>,
-    /// The number of the e-mail domain of each row, up to the last row that has one.
-    pub domains: Vec<f64>,
+    /// The number of the e-mail domain or IP network of each row, up to the last row that has one.
+    pub groups: Vec<f64>,
     pub spelling: Spelling,
     pub evidence: SpellingEvidence,
     pub unit: Option<NumberUnit>,
@@ -36,6 +37,7 @@ pub(crate) struct ColumnSurvey {
     times: usize,
     lists: usize,
     emails: usize,
+    addresses: usize,
     card_numbers: usize,
     /// The first texts that are no numbers, and those that are no times.
     pub no_numbers: BTreeSet<String>,
@@ -87,16 +89,19 @@ impl ColumnSurvey {
 
         let domain = text.contains('@').then(|| email_domain(text)).flatten();
         self.emails += usize::from(domain.is_some());
-        if let Some(domain) = domain.filter(|_| has_row) {
-            self.domains.resize(self.values.len(), f64::NAN);
-            self.domains.push(number_of_text(&domain));
+        let network = network_of(text, NetworkLengths::USUAL);
+        self.addresses += usize::from(network.is_some());
+
+        if let Some(group) = domain.or(network).filter(|_| has_row) {
+            self.groups.resize(self.values.len(), f64::NAN);
+            self.groups.push(number_of_text(&group));
         }
         self.values.extend(has_row.then_some(value));
     }
 
     pub fn drop_oldest(&mut self, count: usize) {
         self.values.drain(..count);
-        self.domains.drain(..count.min(self.domains.len()));
+        self.groups.drain(..count.min(self.groups.len()));
     }
 
     fn read(&mut self, text: &str) -> f64 {
@@ -153,6 +158,18 @@ impl ColumnSurvey {
         self.emails * 2 > self.given
     }
 
+    /// Returns whether most cells are IP addresses.
+    pub const fn has_addresses(&self) -> bool {
+        self.addresses * 2 > self.given
+    }
+
+    /// Returns the cells with the domain or the network in place of each value.
+    pub fn grouped(&self, field: String) -> Self {
+        let mut values = self.groups.clone();
+        values.resize(self.values.len(), f64::NAN);
+        Self { field, values, ..Self::default() }
+    }
+
     /// One in ten other numbers has a valid check digit too.
     pub const fn has_card_numbers(&self) -> bool {
         self.card_numbers * 2 > self.given
@@ -174,7 +191,7 @@ impl ColumnSurvey {
             (false, _) => FieldType::Float,
         };
         let kinds = [
-            (self.given == 0 || self.has_card_numbers(), FieldType::Symbol),
+            (self.given == 0 || self.has_card_numbers() || self.has_addresses(), FieldType::Symbol),
             (are_most(self.numbers), number),
             (self.booleans == self.given, FieldType::Bool),
             (are_most(self.times), FieldType::Time),

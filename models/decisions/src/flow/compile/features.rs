@@ -28,7 +28,12 @@ impl Compiler<'_> {
     /// Compiles the features, and returns whether all are valid.
     pub(super) fn features(&mut self) -> bool {
         match FeatureSet::compile(&self.definition.features, &self.environment()) {
-            Ok(features) => self.features = features,
+            Ok(mut features) => {
+                for called in features.windows.iter_mut().skip(self.counters.len()) {
+                    *called = self.stored_call(called);
+                }
+                self.features = features;
+            }
             Err(faults) => {
                 self.faults.extend(faults);
                 return false;

@@ -52,7 +52,7 @@ pub(super) fn extend_for_models(
 
 impl Compiler<'_> {
     fn definitions(&self) -> Definitions<'_> {
-        Definitions { schema: &self.schema, set: &self.features }
+        Definitions { set: &self.features }
     }
 
     /// Returns the columns that a model has learnt with mixed currencies. A column may repeat.

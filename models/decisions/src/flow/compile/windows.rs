@@ -42,10 +42,10 @@ impl Compiler<'_> {
         self.counters.len() == definition.windows.len()
     }
 
-    /// Returns the window of a rule's call, in this flow's store.
+    /// Returns the window of a call in a rule or a feature, in this flow's store.
     pub(super) fn stored_call(&self, window: &WindowRead) -> Arc<WindowRead> {
         let unit = self.definition.unit.as_deref().and_then(|name| self.schema.slot(name));
-        let unit_position = (unit == Some(window.key_field)).then_some(0);
+        let unit_position = window.grouping.unit_position(unit);
         let storage = WindowStorage { in_valkey: self.definition.uses_valkey(), unit_position };
         Arc::new(WindowRead { storage, ..window.clone() })
     }
@@ -134,7 +134,7 @@ impl Compiler<'_> {
     /// Makes a blank text absent in the unit and in the keys of all windows.
     pub(super) fn mark_keys(&mut self) {
         let unit = self.definition.unit.as_deref().and_then(|name| self.schema.slot(name));
-        let keys = self.windows.iter().flat_map(|read| read.key_fields()).copied();
+        let keys = self.windows.iter().flat_map(|read| read.grouping.plain_fields());
         for slot in keys.chain(unit) {
             self.schema.mark_key(slot);
         }

@@ -1,5 +1,7 @@
 //! The named windows of a flow in their written form.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::FlowDefinition;
@@ -25,7 +27,8 @@ pub struct WindowDefinition {
     /// time of its decision, once it has arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<String>,
-    /// The field of this flow whose value selects the events, or a list of two. An empty list selects all.
+    /// The field of this flow whose value selects the events, or an expression such as `network(ip)`, or a
+    /// list of two. An empty list selects all.
     pub key: WindowKey,
     /// The field of the counted flow that the function is computed over. A count needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,7 +36,7 @@ pub struct WindowDefinition {
     /// The flow whose decisions the window counts; by default this flow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow: Option<String>,
-    /// The field of the counted flow that holds the key, if its name is not `key`.
+    /// The key in the counted flow, if it is not written as `key` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_key: Option<WindowKey>,
     /// Condition on the counted flow's fields, a decision's `outcome` and its `label`.
@@ -48,18 +51,18 @@ pub struct WindowDefinition {
     pub learn: Option<bool>,
 }
 
-/// The fields whose values select the events of a window.
+/// The fields or expressions whose values select the events of a window.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(untagged, expecting = "expected the name of a field, or a list of names")]
 pub enum WindowKey {
-    /// One field.
+    /// One field or expression.
     Field(String),
-    /// At most two fields.
+    /// At most two.
     Fields(Vec<String>),
 }
 
 impl WindowKey {
-    /// Returns the names of the fields.
+    /// Returns the parts: names of fields, or expressions.
     #[must_use]
     pub fn fields(&self) -> &[String] {
         match self {
@@ -70,7 +73,7 @@ impl WindowKey {
 }
 
 impl WindowDefinition {
-    /// Returns the fields of the counted flow that hold the key.
+    /// Returns the parts of the key in the counted flow.
     #[must_use]
     pub fn counted_key(&self) -> &[String] {
         self.source_key.as_ref().unwrap_or(&self.key).fields()
@@ -104,6 +107,11 @@ pub enum WindowAggregate {
     FirstSeen,
 }
 
+/// Returns whether a part of a key is a name, and no expression. The field of a source has a dot.
+fn is_name(part: &str) -> bool {
+    part.chars().all(|letter| letter.is_alphanumeric() || matches!(letter, '_' | '.'))
+}
+
 impl FlowDefinition {
     /// Returns the other flows whose decisions this flow's windows count. A name may repeat.
     pub fn other_counted_flows(&self) -> impl Iterator<Item = &String> {
@@ -111,11 +119,18 @@ impl FlowDefinition {
         named.filter(|flow| **flow != self.flow)
     }
 
-    /// Returns the names of the unit and of the keys of named windows. A name may repeat.
+    /// Returns the names of the unit and of the fields in the keys of named windows. A name may repeat.
     pub fn named_keys(&self) -> impl Iterator<Item = String> {
         let keys =
             self.windows.values().flat_map(|it| it.key.fields().iter().chain(it.counted_key()));
-        keys.chain(&self.unit).cloned()
+        let names = keys.flat_map(|part| {
+            if is_name(part) {
+                BTreeSet::from([part.clone()])
+            } else {
+                ExpressionNames::parse(part).names
+            }
+        });
+        names.chain(self.unit.clone())
     }
 
     /// Returns the field with the money: the first of that unit, `amount`, or a decimal that a window reads.
@@ -148,16 +163,22 @@ impl FlowDefinition {
         faults
     }
 
-    /// Returns the flows that windows count, and the lists and tables of their conditions.
+    /// Returns the flows that windows count, and the lists and tables of their keys and conditions.
     pub(super) fn window_references(&self) -> Vec<Reference> {
         let mut references = Vec::new();
         for (name, window) in &self.windows {
             if let Some(flow) = window.flow.as_ref().filter(|flow| **flow != self.flow) {
                 let path = format!("windows.{name}.flow");
                 let mut reference = Reference::new(&[ObjectKind::Flow], flow, path);
-                reference.parts.extend_from_slice(window.counted_key());
+                let names = window.counted_key().iter().filter(|part| is_name(part));
+                reference.parts.extend(names.cloned());
                 reference.parts.extend(window.value.clone());
                 references.push(reference);
+            }
+            let parts = window.key.fields().iter().chain(window.counted_key());
+            for part in parts.filter(|part| !is_name(part)).collect::<BTreeSet<_>>() {
+                let path = format!("windows.{name}.key");
+                references.extend(ExpressionNames::parse(part).references(&path));
             }
             if let Some(condition) = &window.condition {
                 let path = format!("windows.{name}.where");
