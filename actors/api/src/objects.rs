@@ -123,6 +123,8 @@ pub struct ObjectParameters {
     /// The revision to read; the current one if absent.
     #[schemars(range(min = 0, max = 9_007_199_254_740_991_u64))]
     pub revision: Option<u64>,
+    /// Whether a list comes without the additions and removals of people; false if absent.
+    pub own: Option<bool>,
 }
 
 /// The revisions of [`DIFFERENCES`].

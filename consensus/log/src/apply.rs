@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
+use verdict_config::definition::ListRows;
 use verdict_config::{Code, Fault, Faults, ObjectId, OrderedMap, TimestampMs};
 
 use crate::catalogue::{
@@ -105,10 +106,11 @@ pub(crate) fn apply_in_place(
     let reset = time::reset_by(next, set)?;
     let at = if reset.is_some() { propose.at } else { at };
     check_expectations(next, set, &objects)?;
-    let written = patches::write_all(next, propose, &objects)?;
+    let patches::Writes { written, rows } = patches::write_all(next, propose, &objects, at)?;
     let before = UndoState::of(next, &objects);
     next.revision = next.next_revision();
     next.at = at;
+    next.rows = rows;
     put_objects(next, &written, &objects);
     let replaced = Replaced {
         touched: &objects,
@@ -171,6 +173,7 @@ struct UndoState {
     at: TimestampMs,
     /// The previous objects, in the order of the change set.
     objects: Vec<Option<Arc<Object>>>,
+    rows: OrderedMap<ObjectId, ListRows>,
     /// Set only where the limit of request ids may cause a rejection.
     requests: Option<(OrderedMap<ShortHash, AppliedRequest>, OrderedMap<u64, ShortHash>)>,
 }
@@ -182,6 +185,7 @@ impl UndoState {
             revision: catalogue.revision,
             at: catalogue.at,
             objects: objects.iter().map(|id| catalogue.objects.get(id).cloned()).collect(),
+            rows: catalogue.rows.clone(),
             requests: many
                 .then(|| (catalogue.requests.clone(), catalogue.requests_by_revision.clone())),
         }
@@ -190,6 +194,7 @@ impl UndoState {
     fn restore(self, catalogue: &mut Catalogue, objects: &[ObjectId]) {
         catalogue.revision = self.revision;
         catalogue.at = self.at;
+        catalogue.rows = self.rows;
         for id in objects {
             reference_index::remove_references(catalogue, id);
         }
@@ -281,8 +286,13 @@ fn check_expectations(
 ) -> Result<(), ChangeRejected> {
     let (mut conflicts, mut faults) = (Vec::new(), Faults::new());
     for (position, (change, object)) in set.changes.iter().zip(objects).enumerate() {
-        let found = catalogue.get(object).map_or(0, |object| object.revision);
-        if let Some(expected) = change.expected_revision.filter(|expected| *expected != found) {
+        let stored = catalogue.get(object);
+        let found = stored.map_or(0, |stored| catalogue.last_change_of(stored));
+        // A put or a delete leaves the rows of a list alone, so their changes are no conflict.
+        let oldest =
+            stored.filter(|_| change.op != Op::Patch).map_or(found, |stored| stored.revision);
+        let is_stale = |expected: &u64| !(oldest..=found).contains(expected);
+        if let Some(expected) = change.expected_revision.filter(is_stale) {
             catalogue.check_revision_exists(expected)?;
             let message = match (expected, found) {
                 (0, _) => format!("{object} exists already, last changed at revision {found}"),
@@ -313,7 +323,13 @@ fn check_expectations(
 /// Puts and deletes the objects, then records their references. References may point to objects of
 /// the same change set.
 fn put_objects(next: &mut Catalogue, written: &[patches::Written], objects: &[ObjectId]) {
+    let mut replaced = Vec::new();
     for (id, (object, _)) in objects.iter().zip(written) {
+        // A patch of rows writes the very object that is there.
+        if object.as_ref().zip(next.get(id)).is_some_and(|(new, old)| Arc::ptr_eq(new, old)) {
+            continue;
+        }
+        replaced.push(id);
         reference_index::remove_references(next, id);
         match object {
             Some(object) => next.objects.insert(id.clone(), Arc::clone(object)),
@@ -322,7 +338,7 @@ fn put_objects(next: &mut Catalogue, written: &[patches::Written], objects: &[Ob
             }
         }
     }
-    for id in objects {
+    for id in replaced {
         reference_index::index_references(next, id);
     }
 }
@@ -427,6 +443,7 @@ fn record_history(
         let limits = next.limits;
         let bound = EntryRules::of(next.version).trims_at_once;
         next.history.trim(&limits, at, bound);
+        next.sweep_rows();
     }
     let id = short_hash(&set.request_id);
     next.requests.insert(id, AppliedRequest { revision: next.revision, at, digest: set.digest() });
@@ -505,7 +522,7 @@ pub fn dry_run(
         let repeated = Some(applied.revision);
         return Ok(DryRun { revision: applied.revision, differences: Vec::new(), repeated });
     }
-    let Command::Propose(Propose { change_set, .. }) = &command;
+    let Command::Propose(propose) = &command;
     let difference = |(change, sent): (AppliedChange, &Change)| {
         let (before, after) = (catalogue.get(&change.object), next.get(&change.object));
         let unchanged = before.map(|object| object.hash) == after.map(|object| object.hash);
@@ -516,12 +533,12 @@ pub fn dry_run(
             op: change.op,
             unchanged,
         };
-        if let (Op::Patch, Some(before), Some(patch)) = (sent.op, before, &sent.body) {
-            patches::narrow(&mut difference, before, patch);
+        if let (Op::Patch, Some(patch)) = (sent.op, &sent.body) {
+            patches::narrow(&mut difference, catalogue, propose, patch);
         }
         difference
     };
     let differences =
-        applied.applied.into_iter().zip(&change_set.changes).map(difference).collect();
+        applied.applied.into_iter().zip(&propose.change_set.changes).map(difference).collect();
     Ok(DryRun { revision: applied.revision, differences, repeated: None })
 }

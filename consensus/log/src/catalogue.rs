@@ -7,6 +7,7 @@ pub mod audit;
 mod former_fields;
 mod gaps;
 mod history;
+mod list_rows;
 mod list_values;
 mod lists;
 mod patch_history;
@@ -247,7 +248,7 @@ impl Catalogue {
             .history
             .entries
             .iter()
-            .filter(|(_, entry)| !entry.is_import())
+            .filter(|(_, entry)| !entry.is_import() && !entry.is_of_rows())
             .flat_map(|(_, entry)| [&entry.before, &entry.after].into_iter().flatten());
         let versions = versions.filter(move |version| is_large(version.bytes));
         objects.map(|object| object.hash).chain(versions.map(|version| version.hash))
@@ -299,7 +300,7 @@ impl Catalogue {
     }
 
     /// Returns a hash of the whole state. It is equal at equal revisions on every node, platform
-    /// and program version, after any restart and in any insertion order. It covers objects and
+    /// and program version, after any restart and in any insertion order. It covers objects, rows of lists and
     /// request ids, but not history.
     #[must_use]
     pub fn state_hash(&self) -> ContentHash {
@@ -315,6 +316,7 @@ impl Catalogue {
             hasher.part(id).number(request.revision).part(&request.at.0.to_le_bytes());
             hasher.part(&request.digest.0);
         }
+        self.hash_rows(&mut hasher);
         hasher.finish()
     }
 }

@@ -4,6 +4,7 @@
 //! alter them (`validate/lists.rs`).
 
 mod comparison;
+mod copied_rows;
 mod intent;
 mod order;
 mod restore;
@@ -81,19 +82,23 @@ pub fn is_fact(catalogue: &Catalogue, entry: &HistoryEntry) -> bool {
     let list = catalogue.get(&entry.object).and_then(|object| object.list().ok());
     let maintainer = list.and_then(|list| list.managed_by);
     let is_of_folder = maintainer == Some(Maintainer::Folder);
-    let is_managed = maintainer.is_some() && !is_of_folder;
     // Before version 13, the history did not mark editions.
     let is_imported = !is_of_folder && ListIntent::of_history(&entry.head).is_import();
     let is_patch = entry.patch.is_some() && !entry.is_import();
-    // A plan has kept the whole list.
+    // A plan has kept the whole list, or a patch has changed only its rows.
     let versions = entry.before.as_ref().zip(entry.after.as_ref());
     let is_kept = versions.is_some_and(|(before, after)| before.hash == after.hash);
 
-    entry.is_edition() || is_imported || (is_patch && is_managed) || is_kept
+    entry.is_edition() || is_imported || is_patch || is_kept
+}
+
+/// Returns whether [`keep_facts`] may alter a change.
+pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change) -> bool {
+    copied_rows::may_copy_rows(catalogue, change) || may_replace_facts(catalogue, set, change)
 }
 
 /// Returns whether a change can be the `apply` of a file over a list with facts.
-pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change) -> bool {
+fn may_replace_facts(catalogue: &Catalogue, set: &ChangeSet, change: &Change) -> bool {
     let intent = ListIntent::of_request(set);
     let can_have_facts = |object: &Object| {
         object.list().is_ok_and(|list| list.published.is_some() || list.managed_by.is_some())
@@ -111,8 +116,15 @@ pub(crate) fn needs_plan(catalogue: &Catalogue, set: &ChangeSet, change: &Change
 pub fn keep_facts(base: &Catalogue, latest: &Catalogue, set: &mut ChangeSet) -> Vec<PlanNote> {
     let mut notes = Vec::new();
     for position in 0..set.changes.len() {
+        let change = &mut set.changes[position];
+        if copied_rows::may_copy_rows(base, change)
+            && let Some(own) = copied_rows::without_rows(base, change)
+        {
+            change.body = serde_json::to_vec(&own).ok();
+        }
+
         let change = &set.changes[position];
-        if needs_plan(base, set, change)
+        if may_replace_facts(base, set, change)
             && let Some(stored) = base.find(change.kind, &change.name)
             && let Some(kept) = keep_in_file(latest, stored, change)
         {
@@ -140,6 +152,14 @@ fn keep_in_file(latest: &Catalogue, stored: &Object, change: &Change) -> Option<
     })
 }
 
+/// Returns whether a list has a publisher or reviewers, and any entries.
+#[must_use]
+pub fn has_facts(catalogue: &Catalogue, stored: &Object) -> bool {
+    let Ok(list) = stored.list() else { return false };
+    list.has_facts()
+        || (list.outside_maintainer().is_some() && catalogue.has_active_rows(&stored.id))
+}
+
 /// Checks that the promotion of a rollout's change would leave the facts of a list alone.
 pub(crate) fn check_challenger(catalogue: &Catalogue, change: &Change) -> Result<(), Fault> {
     if change.kind != ObjectKind::List {
@@ -148,9 +168,10 @@ pub(crate) fn check_challenger(catalogue: &Catalogue, change: &Change) -> Result
     let wanted = change.body.as_deref().and_then(|text| ListDefinition::from_text(text).ok());
     let Some(stored) = catalogue.find(change.kind, &change.name) else { return Ok(()) };
     let Ok(present) = stored.list() else { return Ok(()) };
-    let alters_facts = wanted.map_or(present.has_facts(), |wanted| {
+    let has_facts = has_facts(catalogue, stored);
+    let alters_facts = wanted.map_or(has_facts, |wanted| {
         let kept = wanted.keep_facts(&present).or_else(|| keep_in_file(catalogue, stored, change));
-        kept.map_or(present.has_facts(), |kept| kept != wanted)
+        kept.map_or(has_facts, |kept| kept != wanted)
     });
     if !alters_facts {
         return Ok(());

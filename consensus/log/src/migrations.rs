@@ -14,5 +14,6 @@ mod defaults;
 pub(crate) mod entries;
 pub(crate) mod folder;
 mod key_scopes;
+pub(crate) mod list_rows;
 pub(crate) mod objects;
 pub(crate) mod state;

@@ -39,7 +39,7 @@ impl Default for RollbackOptions {
 /// restores keys only by name, because a rollback of everything would accept revoked keys again and
 /// delete newer ones. Each change expects the current revision of its object. If two rollbacks, or
 /// a rollback and an edit, race, only one takes effect. Lists keep the entries of publishers and
-/// reviewers, but a publisher's list that is named returns to its older edition. An object that is not
+/// people, but a publisher's list that is named returns to its older edition. An object that is not
 /// named keeps its retention, its marks of personal data, its monitoring and its kill switch.
 ///
 /// # Errors

@@ -77,7 +77,7 @@ pub trait Client {
         name: &str,
         revision: Option<u64>,
     ) -> Result<Response, Failure> {
-        let parameters = api::ObjectParameters { kind, name: name.to_owned(), revision };
+        let parameters = api::ObjectParameters { kind, name: name.to_owned(), revision, own: None };
         self.call(&api::GET_OBJECT.call(&parameters))
     }
 

@@ -17,6 +17,7 @@ mod folders;
 mod kinds;
 mod leader;
 mod learning;
+mod list_rows;
 mod models;
 mod monitoring;
 mod node_status;

@@ -73,6 +73,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/kinds", role(Viewer)),
     ("get", "/v1/objects/{kind}", role(Viewer)),
     ("get", "/v1/objects/{kind}/{name}", role(Viewer)),
+    ("get", "/v1/lists/{name}/rows", role(Viewer)),
     ("post", "/v1/models", role(Editor)),
     ("get", "/v1/models/{name}", role(Viewer)),
     ("post", "/v1/models/{name}", role(Decider)),

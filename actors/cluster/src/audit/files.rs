@@ -115,9 +115,15 @@ pub async fn older_history(
     query: &HistoryQuery,
     page: &mut HistoryPage,
 ) -> Result<(), ClusterError> {
-    let Some((chain, oldest)) = catalogue.audit().zip(catalogue.history_start()) else {
+    let Some((chain, oldest)) = catalogue.audit().zip(catalogue.history_start(query.kind)) else {
         return Ok(());
     };
+    // Before that place the history lacks blocks, so the audit supplies the entries.
+    let next = HistoryQuery { cursor: page.next.clone(), ..HistoryQuery::default() }.before();
+    if next.is_none_or(|next| next < oldest) {
+        page.entries.retain(|entry| entry.head.revision >= oldest.0);
+        page.next = None;
+    }
     // The history is complete if it begins with the first revision.
     if page.next.is_some() || oldest == (1, 0) {
         return Ok(());
@@ -137,7 +143,8 @@ pub async fn older_history(
                 }
                 last = entry.key();
                 if query.matches(&change) {
-                    page.entries.push(Arc::new(change));
+                    let with_values = catalogue.history_entry(last).cloned();
+                    page.entries.push(with_values.unwrap_or_else(|| Arc::new(change)));
                 }
                 if scanned >= SCANNED_MAX {
                     return Ok(true);

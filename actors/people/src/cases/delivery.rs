@@ -15,8 +15,8 @@ use verdict_api::{Case, Listing};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next, watch_step};
 use verdict_config::definition::{
-    CODE_OUTCOME, ListEntries, ListEntry, ListPatch, REOPENING_OUTCOME, RESOLUTION_OUTCOME,
-    ReviewLabel, SAMPLE_OUTCOME,
+    CODE_OUTCOME, ListEntry, ListPatch, REOPENING_OUTCOME, RESOLUTION_OUTCOME, ReviewLabel,
+    SAMPLE_OUTCOME,
 };
 use verdict_config::settings::WebhookEvent;
 use verdict_config::time::DAY_MS;
@@ -45,8 +45,6 @@ const RETRY: Duration = Duration::from_millis(250);
 const ASIDE_RETRY: Duration = Duration::from_secs(60);
 /// The age from which it is given up.
 const ASIDE_MS_MAX: i64 = 7 * DAY_MS;
-/// The most expired entries that one listing removes.
-const SWEPT_MAX: usize = 1_000;
 /// The most closed cases that one batch passes over.
 const IDLE_MAX: usize = 2_000;
 /// The time before a loss of records whose resolutions are recorded again.
@@ -438,19 +436,6 @@ async fn extend_lists(
     result
 }
 
-/// Returns the values among some entries of a list that have expired wherever the list has them.
-fn find_expired(all: &ListEntries, among: impl Iterator<Item = ListEntry>) -> Vec<String> {
-    let now = clock::now();
-    let is_over = |entry: &ListEntry| entry.expires.is_some_and(|at| at < now);
-    let mut values: Vec<String> =
-        among.filter(is_over).take(SWEPT_MAX).map(|it| it.value).collect();
-    let equal = all.with_values(&values.iter().map(String::as_str).collect());
-    for (_, valid) in equal.iter().filter(|(_, entry)| !is_over(entry)) {
-        values.retain(|value| *value != valid.value);
-    }
-    values
-}
-
 async fn extend_list(
     cluster: &People,
     runtime: &Handle,
@@ -459,11 +444,11 @@ async fn extend_list(
 ) -> Result<(), ClusterError> {
     let catalogue = cluster.log().catalogue();
     let object = catalogue.find(ObjectKind::List, name);
-    let Some((revision, list)) = object.and_then(|it| Some((it.revision, it.list().ok()?))) else {
+    let revision = object.map(|object| catalogue.last_change_of(object));
+    let Some((revision, list)) = revision.zip(catalogue.merged_list(name)) else {
         let detail = format!("the list {name} has been deleted");
         return Err(ClusterError::new(Code::ObjectNotFound, detail, false));
     };
-    let hashed = || list.entries.select("hashed", |it| ListEntry::hash_key(&it.value).is_some());
     let (key, is_new_key) = super::entries::hash_key_of(&list.entries);
     let ids_of = |case: &Case| -> Vec<DecisionId> {
         case.decisions.iter().flat_map(|id| id.parse()).collect()
@@ -514,10 +499,9 @@ async fn extend_list(
     if causes.is_empty() {
         return Ok(());
     }
-    patch.remove = find_expired(&list.entries, hashed().map(|(_, entry)| entry));
     let mut change = Change::patch(name, serde_json::to_vec(&patch).unwrap_or_default());
-    if is_new_key || !patch.remove.is_empty() {
-        // Another change may bring a key, or renew an expired entry.
+    if is_new_key {
+        // Another change may bring a key.
         change = change.expecting(revision);
     }
     let why = format!("resolved cases {}", causes.join(", "));

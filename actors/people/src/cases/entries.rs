@@ -70,7 +70,7 @@ impl People {
         let catalogue = self.log().catalogue();
         let finding = compute(move || {
             let object = catalogue.find(ObjectKind::List, &asked.list)?;
-            let list = object.list().ok()?;
+            let list = catalogue.merged_list(&asked.list)?;
             let (key, is_new) = hash_key_of(&list.entries);
             let hashed = CodeList::hashed_entry(&key, &text);
             Some(FoundEntry {
@@ -79,7 +79,7 @@ impl People {
                     .chain([&text])
                     .flat_map(|text| find_matching(&list.entries, text))
                     .collect(),
-                expected_revision: (is_hidden && is_new).then_some(object.revision),
+                expected_revision: (is_hidden && is_new).then(|| catalogue.last_change_of(object)),
                 value: if is_hidden { hashed } else { text },
             })
         });

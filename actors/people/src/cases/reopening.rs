@@ -1,11 +1,9 @@
 //! The leader's handler for a reopening, and the removal of the resolution's list entries.
 
-use std::collections::BTreeSet;
-
 use verdict_actors::Handle;
 use verdict_api::{Case, ReopenRequest, ReopenedCase};
 use verdict_cluster::ClusterError;
-use verdict_config::definition::{ListEntries, ListEntry, ListPatch, ReviewLabel};
+use verdict_config::definition::{ListEntry, ListPatch, ListRows, ReviewLabel};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
 use verdict_consensus::{Change, Log};
@@ -138,19 +136,18 @@ pub(super) async fn remove_list_entries(
     for (listing, until) in current_listings(case) {
         let catalogue = cluster.log().catalogue();
         let Some(object) = catalogue.find(ObjectKind::List, &listing.name) else { continue };
-        let Ok(list) = object.list() else { continue };
+        let revision = catalogue.last_change_of(object);
 
         let removal = Removal { case: case.id, list: &listing.name, until, of_unit: &of_unit };
-        let patch = removal.to_patch(&list.entries);
-        if patch.remove.is_empty() {
+        let patch = removal.to_patch(&catalogue.rows_of(&listing.name));
+        if patch.remove_rows.is_empty() {
             continue;
         }
 
         let body = serde_json::to_vec(&patch).unwrap_or_default();
-        let change = Change::patch(listing.name.as_str(), body).expecting(object.revision);
+        let change = Change::patch(listing.name.as_str(), body);
         let why = format!("reopened case {}", case.id);
-        result =
-            result.and(change_list(cluster, runtime, change, object.revision, why).await.map(drop));
+        result = result.and(change_list(cluster, runtime, change, revision, why).await.map(drop));
     }
     result
 }
@@ -193,19 +190,15 @@ impl Removal<'_> {
         Some(ListEntry { expires: Some(until), comment: Some(comment), ..entry })
     }
 
-    /// A patch removes by value, so it adds the entries of others with these values again.
-    fn to_patch(&self, entries: &ListEntries) -> ListPatch {
-        let of_cases = entries.select("of a case", |entry| entry.case().is_some());
-        let own: BTreeSet<String> =
-            of_cases.filter(|(_, entry)| self.owns(entry)).map(|(_, entry)| entry.value).collect();
-
-        let mut add = Vec::new();
-        for (_, entry) in entries.with_values(&own.iter().map(String::as_str).collect()) {
-            add.extend(if self.owns(&entry) { self.pass_on(entry) } else { Some(entry) });
+    fn to_patch(&self, rows: &ListRows) -> ListPatch {
+        let mut patch = ListPatch::default();
+        for row in rows.iter().filter(|row| row.removed.is_none() && row.comment.is_some()) {
+            let entry = row.to_entry();
+            if self.owns(&entry) {
+                patch.remove_rows.push(row.id);
+                patch.add.extend(self.pass_on(entry));
+            }
         }
-        // An entry without a unit would merge into an earlier one with its value.
-        add.sort_by_key(|entry| entry.listed_unit().is_some());
-
-        ListPatch { remove: own.into_iter().collect(), add, ..ListPatch::default() }
+        patch
     }
 }

@@ -365,15 +365,14 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.findings.extend(outside::dropped_duties(core, &state, &serving));
         report.findings.extend(managed_lists::find(&catalogue, &change_set, &state, &serving));
         report.findings.extend(young_windows(core, &state, &serving));
-        report.findings.extend(outside::undone_patches(
-            &change_set.changes,
-            &objects,
-            &core.log.catalogue(),
-        ));
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
             report.faults.extend(state.flipped_risks(&serving));
-            report.faults.extend(outside::shrinking_lists(&change_set.changes, &objects, &serving));
+            report.faults.extend(outside::shrinking_lists(
+                &change_set.changes,
+                &catalogue,
+                &serving,
+            ));
             report.faults.extend(outside::future_editions(&change_set.changes, &objects, &serving));
             report.faults.extend(outside::unusable_valkey(core, &state, &serving));
             let models = NodeModels(&core.inference);

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::{OrderedMap, TimestampMs};
+use verdict_config::{ObjectKind, OrderedMap, TimestampMs};
 
 pub use entry::{ACCESS_KIND, Entry, links};
 
@@ -143,10 +143,13 @@ impl Catalogue {
         self.history.entries.get(&key)
     }
 
-    /// Returns the revision and position of the history's oldest entry.
+    /// Returns the revision and position from which the history has every change of a kind, or of all.
     #[must_use]
-    pub fn history_start(&self) -> Option<(u64, u32)> {
-        self.history.entries.first().map(|(key, _)| *key)
+    pub fn history_start(&self, kind: Option<ObjectKind>) -> Option<(u64, u32)> {
+        let (&oldest, _) = self.history.entries.first()?;
+        let dropped = self.history.dropped_patches_until;
+        let has_gaps = dropped > 0 && kind.is_none_or(|kind| kind == ObjectKind::List);
+        Some(if has_gaps { oldest.max((dropped + 1, 0)) } else { oldest })
     }
 
     /// Applies a command. It makes no revision, and leaves objects and history unchanged.

@@ -180,15 +180,22 @@ pub(crate) struct History {
     body_bytes: u64,
     /// The same for imports of lists. They have a budget of their own, so they displace no rule.
     import_bytes: u64,
+    /// The patches of rows. They too have a budget of their own, in entries and in bytes.
+    row_patches: OrderedMap<(u64, u32), ()>,
+    row_patch_bytes: u64,
+    /// The newest revision of which that budget has dropped a patch, or 0.
+    pub(super) dropped_patches_until: u64,
 }
 
 impl History {
     /// Adds a new change. The undo of a patch replaces the values on both its sides.
     pub(crate) fn record(&mut self, position: u32, mut entry: HistoryEntry) {
-        if entry.undo().is_some() {
+        if entry.undo().is_some() || entry.is_of_rows() {
             for version in [&mut entry.before, &mut entry.after].into_iter().flatten() {
                 version.body = None;
             }
+        }
+        if entry.undo().is_some() {
             self.drop_previous_result(&entry);
         }
         self.push(position, entry);
@@ -214,26 +221,59 @@ impl History {
     }
 
     fn bytes_for(&mut self, entry: &HistoryEntry) -> &mut u64 {
-        if entry.is_import() { &mut self.import_bytes } else { &mut self.body_bytes }
+        if entry.is_of_rows() {
+            &mut self.row_patch_bytes
+        } else if entry.is_import() {
+            &mut self.import_bytes
+        } else {
+            &mut self.body_bytes
+        }
     }
 
     pub(crate) fn push(&mut self, position: u32, entry: HistoryEntry) {
         let revision = entry.head.revision;
         *self.bytes_for(&entry) += superseded_bytes(&entry);
         self.by_object.insert((entry.object.clone(), revision), position);
+        if entry.is_of_rows() {
+            self.row_patches.insert((revision, position), ());
+        }
         self.entries.insert((revision, position), Arc::new(entry));
+    }
+
+    fn remove(&mut self, key: (u64, u32)) {
+        if let Some(entry) = self.entries.get(&key).cloned() {
+            self.release_values(&mut HistoryEntry::clone(&entry));
+            self.by_object.remove(&(entry.object.clone(), key.0));
+        }
+        self.row_patches.remove(&key);
+        self.entries.remove(&key);
+    }
+
+    /// Returns whether any entry is about an object.
+    pub(super) fn has_object(&self, id: &ObjectId) -> bool {
+        let newest = self.by_object.range_before(&(id.clone(), u64::MAX)).next();
+        newest.is_some_and(|((object, _), _)| object == id)
     }
 
     /// Drops entries and values beyond the limits, oldest first. It drops at most `aged_max`
     /// entries because of their age, so that a clock that ran ahead costs little history before an
     /// operator notices.
     pub(crate) fn trim(&mut self, limits: &Limits, now: TimestampMs, aged_max: usize) {
+        while let Some((&key, ())) = self.row_patches.first()
+            && (self.row_patches.len() as u64 > limits.history_entries_max
+                || self.row_patch_bytes > limits.history_bytes_max)
+        {
+            self.remove(key);
+            self.dropped_patches_until = key.0;
+        }
+
         let mut aged = 0;
         while let Some((key, entry)) =
             self.entries.first().map(|(key, entry)| (*key, Arc::clone(entry)))
         {
             let old = now.0.saturating_sub(entry.head.at.0) > limits.history_age_ms_max;
-            let too_many = self.entries.len() as u64 > limits.history_entries_max;
+            let of_objects = self.entries.len() - self.row_patches.len();
+            let too_many = of_objects as u64 > limits.history_entries_max;
             if !too_many {
                 if !old || aged == aged_max {
                     break;
@@ -241,8 +281,7 @@ impl History {
                 aged += 1;
             }
             self.drop_bodies(key.0);
-            self.by_object.remove(&(entry.object.clone(), key.0));
-            self.entries.remove(&key);
+            self.remove(key);
         }
         while self.body_bytes > limits.history_bytes_max {
             let oldest = (self.restorable_from.saturating_add(1), 0);
@@ -292,7 +331,7 @@ impl History {
         self.restorable_from = revision;
     }
 
-    /// Iterates over the entries of one object after a revision, oldest first.
+    /// Iterates over the changes of one object's value after a revision, oldest first.
     pub(crate) fn of_object_after<'own>(
         &'own self,
         id: &'own ObjectId,
@@ -302,6 +341,7 @@ impl History {
             .range_by(move |(object, at)| (object, *at) <= (id, revision))
             .take_while(move |((object, _), _)| object == id)
             .filter_map(|((_, at), position)| self.entries.get(&(*at, *position)))
+            .filter(|entry| !entry.is_of_rows())
     }
 }
 
@@ -397,6 +437,7 @@ impl Catalogue {
             Some((&(first, _), _)) => first,
             None => self.revision,
         };
+        let oldest = oldest.max(self.history.dropped_patches_until);
         if revision < oldest {
             return Err(oldest);
         }
@@ -450,7 +491,7 @@ impl Catalogue {
         let mut at = self.at;
         for ((_, _), entry) in self.history.entries.range_from(&(revision.saturating_add(1), 0)) {
             // The oldest change after the revision holds the object's state at that revision.
-            if !undone.insert(&entry.object) {
+            if entry.is_of_rows() || !undone.insert(&entry.object) {
                 continue;
             }
             match self.object_before(entry, revision)? {
@@ -465,6 +506,9 @@ impl Catalogue {
         }
         let mut older = Catalogue { revision, at, objects, ..Catalogue::new(self.limits) };
         older.history.restorable_from = revision;
+        for (id, rows) in self.rows.iter() {
+            older.rows.insert(id.clone(), rows.at_revision(revision));
+        }
         reference_index::rebuild(&mut older);
         Ok(older)
     }

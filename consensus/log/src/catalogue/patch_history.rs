@@ -33,13 +33,24 @@ impl AppliedPatch {
         let body = if is_edition { EDITION } else { REPLACEMENT };
         Self { body: body.to_vec(), undo }
     }
+
+    pub(crate) fn is_edition(&self) -> bool {
+        self.body == EDITION
+    }
 }
 
 impl HistoryEntry {
     /// Returns whether the change brought a publisher's edition.
     #[must_use]
     pub fn is_edition(&self) -> bool {
-        self.patch.as_ref().is_some_and(|patch| patch.body == EDITION)
+        self.patch.as_ref().is_some_and(|patch| patch.is_edition())
+    }
+
+    /// Returns whether the change is a patch of a list's rows, which leaves the object as it was.
+    #[must_use]
+    pub fn is_of_rows(&self) -> bool {
+        let versions = self.before.as_ref().zip(self.after.as_ref());
+        versions.is_some_and(|(before, after)| before.revision == after.revision)
     }
 
     /// Returns whether the change's values count against the history's budget for imports.
@@ -95,10 +106,10 @@ impl Catalogue {
         sizes.filter(|bytes| *bytes > crate::command::INLINE_BYTES_MAX as u64).sum()
     }
 
-    /// Returns the bytes of the lists that patches have written after a revision.
+    /// Returns the bytes of the lists that imports and old patches have written after a revision.
     pub(crate) fn patched_bytes_since(&self, revision: u64) -> u64 {
         let entries = self.history.entries.range_from(&(revision.saturating_add(1), 0));
-        let patched = entries.filter(|(_, entry)| entry.patch.is_some());
+        let patched = entries.filter(|(_, entry)| entry.patch.is_some() && !entry.is_of_rows());
         patched.filter_map(|(_, entry)| Some(entry.after.as_ref()?.bytes)).sum()
     }
 }

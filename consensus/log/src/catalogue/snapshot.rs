@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::definition::ListRows;
 use verdict_config::{ObjectId, TimestampMs};
 
 use super::audit::ChainV1;
@@ -23,7 +24,7 @@ use crate::command::{
 use crate::digest::ContentHash;
 
 const SNAPSHOT_MAGIC: [u8; 4] = *b"VDCS";
-const SNAPSHOT_VERSION: u16 = 7;
+const SNAPSHOT_VERSION: u16 = 8;
 /// The longest snapshot in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
@@ -69,6 +70,14 @@ struct PayloadV6 {
 struct PayloadV7 {
     payload: PayloadV6,
     patches: Patches,
+}
+
+/// Version 8 adds the rows of lists.
+#[derive(Serialize, Deserialize)]
+struct PayloadV8 {
+    payload: PayloadV7,
+    rows: Vec<(ObjectIdV1, ListRows)>,
+    dropped_patches_until: u64,
 }
 
 type Patches = BTreeMap<(u64, u32), Arc<AppliedPatch>>;
@@ -225,7 +234,12 @@ pub fn encode_snapshot(catalogue: &Catalogue) -> Result<Vec<u8>, EnvelopeError> 
 
     let payload = PayloadV4 { payload: snapshot, gaps };
     let payload = PayloadV6 { payload, audit, former_fields };
-    let bytes = seal(SNAPSHOT_MAGIC, SNAPSHOT_VERSION, &PayloadV7 { payload, patches })?;
+    let payload = PayloadV8 {
+        payload: PayloadV7 { payload, patches },
+        rows: catalogue.rows.iter().map(|(id, rows)| (id.into(), rows.clone())).collect(),
+        dropped_patches_until: catalogue.history.dropped_patches_until,
+    };
+    let bytes = seal(SNAPSHOT_MAGIC, SNAPSHOT_VERSION, &payload)?;
     if bytes.len() > SNAPSHOT_BYTES_MAX {
         return Err(EnvelopeError::TooLong { bytes: bytes.len(), limit: SNAPSHOT_BYTES_MAX });
     }
@@ -308,22 +322,34 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<Catalogue, EnvelopeError> {
             let PayloadV5 { payload, audit } = decode(payload)?;
             Ok(Catalogue { audit: Some(audit.into()), ..restore_with_gaps(payload)? })
         }
-        _ => {
-            let PayloadV7 { payload, patches } = match version {
-                6 => PayloadV7 { payload: decode(payload)?, patches: Patches::new() },
-                _ => decode(payload)?,
-            };
-            let PayloadV6 { payload, audit, former_fields } = payload;
-            let mut catalogue = restore_with_gaps(payload)?;
-            for (key, patch) in patches {
-                catalogue.history.attach(key, patch).ok_or_else(|| missing_value("a change"))?;
-            }
-            catalogue.audit = audit.map(Into::into);
-            catalogue.former_fields.add(former_fields);
-            return Ok(catalogue);
+        6 => {
+            let payload = decode(payload)?;
+            return restore_with_patches(PayloadV7 { payload, patches: Patches::new() });
         }
+        7 => return restore_with_patches(decode(payload)?),
+        _ => return restore_with_rows(decode(payload)?),
     }?;
     Ok(Catalogue { former_fields: FormerFields::of_history(&catalogue), ..catalogue })
+}
+
+fn restore_with_rows(stored: PayloadV8) -> Result<Catalogue, EnvelopeError> {
+    let mut catalogue = restore_with_patches(stored.payload)?;
+    for (id, rows) in stored.rows {
+        catalogue.rows.insert(id.try_into()?, rows);
+    }
+    catalogue.history.dropped_patches_until = stored.dropped_patches_until;
+    Ok(catalogue)
+}
+
+fn restore_with_patches(stored: PayloadV7) -> Result<Catalogue, EnvelopeError> {
+    let PayloadV6 { payload, audit, former_fields } = stored.payload;
+    let mut catalogue = restore_with_gaps(payload)?;
+    for (key, patch) in stored.patches {
+        catalogue.history.attach(key, patch).ok_or_else(|| missing_value("a change"))?;
+    }
+    catalogue.audit = audit.map(Into::into);
+    catalogue.former_fields.add(former_fields);
+    Ok(catalogue)
 }
 
 fn restore_with_gaps(PayloadV4 { payload, gaps }: PayloadV4) -> Result<Catalogue, EnvelopeError> {

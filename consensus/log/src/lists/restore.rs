@@ -1,15 +1,15 @@
 //! The value to which a rollback brings a list: its earlier declaration, with the present facts.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use verdict_config::ObjectId;
-use verdict_config::definition::{ListDefinition, ListEntry, ListPatch, Maintainer};
+use verdict_config::definition::{ListDefinition, Maintainer};
 
 use super::{ListIntent, OLDER_EDITION, PlanNote};
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Restores;
 use crate::error::ChangeRejected;
+use crate::migrations::list_rows::migrate_restored_list;
 
 /// Returns the list after a rollback, or `None` if there is none then.
 pub(crate) fn restore_list(
@@ -54,14 +54,17 @@ pub(crate) fn restore_list(
         notes.push(PlanNote { object: id.clone(), kind: OLDER_EDITION, message });
     }
 
-    let cleared = if is_named { None } else { without_cleared(catalogue, id, revision, &wanted) };
-    let (restored, what) =
-        combine(cleared.as_ref().unwrap_or(&wanted), &present, has_editions && !is_named);
-    if earlier.is_none() && restored.entries.is_empty() {
+    let migrated = migrate_restored_list(catalogue, id, revision, &wanted);
+    let own = migrated.as_ref().unwrap_or(&wanted);
+    let restored = combine(own, &present, has_editions && !is_named);
+    // A rollback leaves the rows alone, and they need their list.
+    if earlier.is_none() && restored.entries.is_empty() && !catalogue.has_active_rows(id) {
         return Ok(None);
     }
-    if !has_same_edition(&restored, &wanted) {
-        notes.push(PlanNote::kept(id, &what));
+    if !has_same_edition(&restored, own) {
+        notes.push(PlanNote::kept(id, &present.describe_facts()));
+    } else if catalogue.rows_of(id.name.as_str()).revision() > revision {
+        notes.push(PlanNote::kept(id, "the entries that people have added or removed"));
     } else if restored.managed_by != wanted.managed_by {
         notes.push(PlanNote::kept(id, "its `managed_by`"));
     }
@@ -76,40 +79,23 @@ pub(crate) fn restore_list(
     })
 }
 
-/// Returns the earlier list with the present facts, and the words for these.
+/// Returns the earlier list with the present facts.
 fn combine(
     earlier: &ListDefinition,
     present: &ListDefinition,
     keeps_edition: bool,
-) -> (ListDefinition, String) {
+) -> ListDefinition {
     // Without its maintainer, the list would lose its entries to the next rollback.
     let managed_by = present.outside_maintainer().or(earlier.managed_by);
     let wanted = ListDefinition { managed_by, ..earlier.clone() };
 
     if keeps_edition {
-        (wanted.with_edition_of(present), present.describe_facts())
+        wanted.with_edition_of(present)
     } else if present.managed_by == Some(Maintainer::Reviewers) {
-        (ListDefinition { entries: present.entries.clone(), ..wanted }, present.describe_facts())
+        ListDefinition { entries: present.entries.clone(), ..wanted }
     } else {
-        (wanted.with_cases_of(present), "the present entries from resolved cases".to_owned())
+        wanted
     }
-}
-
-/// Returns an earlier list without the entries of cases that a patch has removed since, if there are any.
-fn without_cleared(
-    catalogue: &Catalogue,
-    id: &ObjectId,
-    revision: u64,
-    earlier: &ListDefinition,
-) -> Option<ListDefinition> {
-    let later = catalogue.history.of_object_after(id, revision);
-    let patches = later.filter_map(|entry| ListPatch::read(&entry.patch.as_ref()?.body).ok());
-    let removed: BTreeSet<String> = patches.flat_map(|patch| patch.remove).collect();
-
-    let is_cleared = |entry: &ListEntry| entry.is_of_review() && removed.contains(&entry.value);
-    earlier.entries_of_cases().find(is_cleared)?;
-    let entries = earlier.entries.iter().filter(|entry| !is_cleared(entry)).collect();
-    Some(ListDefinition { entries, ..earlier.clone() })
 }
 
 fn has_same_edition(one: &ListDefinition, other: &ListDefinition) -> bool {

@@ -22,6 +22,8 @@ pub(crate) struct EntryRules {
     pub records_imports: bool,
     /// Whether a change set can be an import by its reason alone.
     pub has_unmarked_imports: bool,
+    /// Whether a patch changes the rows of a list. Otherwise it changes the list's value.
+    pub patches_rows: bool,
 }
 
 impl EntryRules {
@@ -33,6 +35,7 @@ impl EntryRules {
             drops_unusable_node_ids: version >= 3,
             records_imports: version >= 13,
             has_unmarked_imports: version < 14,
+            patches_rows: version >= 14,
         }
     }
 }

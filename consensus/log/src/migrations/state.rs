@@ -10,7 +10,7 @@ use verdict_config::{ObjectId, ObjectKind};
 
 use super::defaults::{self, MIGRATION_AUTHOR};
 use super::entries::CLUSTER_VERSION;
-use super::{arms, key_scopes, objects};
+use super::{arms, key_scopes, list_rows, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
 use crate::command::{Author, Change, ChangeSet, EnvelopeError, Propose};
@@ -75,7 +75,8 @@ pub(crate) fn is_obsolete(id: &ObjectId) -> bool {
 /// that nodes at one revision decide alike.
 pub(crate) fn raise(stored: &mut Catalogue, version: u16, log_index: u64) {
     let from = stored.version;
-    let changes = begin(stored, version);
+    let revision = stored.next_revision();
+    let changes = begin(stored, version, revision);
 
     if !changes.is_empty() {
         let why = format!("migration to cluster version {version}");
@@ -98,25 +99,26 @@ pub(crate) fn in_memory(stored: &Arc<Catalogue>) -> Arc<Catalogue> {
     }
 
     let mut served = Catalogue::clone(stored);
-    let changes = begin(&mut served, CLUSTER_VERSION);
+    let changes = begin(&mut served, CLUSTER_VERSION, stored.revision);
     replace_objects(&mut served, &changes);
     Arc::new(served)
 }
 
-/// Sets the version, and returns the changes of objects that the new version needs.
-fn begin(catalogue: &mut Catalogue, version: u16) -> Vec<Change> {
+/// Sets the version, and returns the changes of objects that the new version needs at a revision.
+fn begin(catalogue: &mut Catalogue, version: u16, revision: u64) -> Vec<Change> {
     let from = std::mem::replace(&mut catalogue.version, version);
     let reaches = |step: u16| from < step && step <= version;
 
     if reaches(FORMER_FIELDS_SINCE) {
         catalogue.former_fields = FormerFields::of_history(catalogue);
     }
-    if reaches(14) { changes_for_14(catalogue) } else { Vec::new() }
+    if reaches(14) { changes_for_14(catalogue, revision) } else { Vec::new() }
 }
 
-fn changes_for_14(catalogue: &Catalogue) -> Vec<Change> {
+fn changes_for_14(catalogue: &mut Catalogue, revision: u64) -> Vec<Change> {
+    let mut changes = list_rows::move_entries(catalogue, revision);
     let mut migrated = catalogue.clone();
-    let mut changes: Vec<Change> = Vec::new();
+    replace_objects(&mut migrated, &changes);
     for step in STEPS_TO_14 {
         let made = step(&migrated);
         replace_objects(&mut migrated, &made);

@@ -7,7 +7,7 @@ use crate::catalogue::{Catalogue, Object};
 use crate::command::{ChangeSet, Op};
 use crate::experiments::Replaced;
 use crate::lists::{
-    ListIntent, OLDER_EDITION_PREFIX, find_loss_of_import, find_withdrawal, is_outdated,
+    ListIntent, OLDER_EDITION_PREFIX, find_loss_of_import, find_withdrawal, has_facts, is_outdated,
     repeats_replaced,
 };
 use crate::rollouts::written_state;
@@ -52,7 +52,7 @@ fn check_step(
             "has {}: to delete it, give it `managed_by: folder` first",
             before.describe_facts()
         );
-        return (before.has_facts() && !is_meant).then(|| refuse("", &rest));
+        return (has_facts(next, stored) && !is_meant).then(|| refuse("", &rest));
     };
 
     match after.managed_by {

@@ -246,8 +246,9 @@ fn a_change_of_a_list_waits_only_if_it_weakens_a_guarded_rule() {
         add(json!({ "value": "old", "expires": "2030-01-01T00:00:00Z" })),
         json!({ "remove": ["old"] }),
     ];
-    let blocklist = [false, false, true, true];
-    let exceptions = [true, false, false, false];
+    // An addition shortens no entry, and its row would outlast the entry in the file.
+    let blocklist = [false, false, false, true];
+    let exceptions = [true, true, true, false];
 
     for (when, effect, expected) in [
         (r#"listed("cards", card)"#, json!({ "outcome": "block" }), blocklist),

@@ -27,11 +27,15 @@ fn stored(catalogue: &Catalogue) -> Json {
     body(catalogue, ObjectKind::List, "l").unwrap()
 }
 
+fn merged(catalogue: &Catalogue) -> Json {
+    json!(catalogue.merged_list("l").unwrap())
+}
+
 fn commit(catalogue: &Catalogue, set: ChangeSet) -> Catalogue {
     apply(catalogue, &command(set, 1_000), 0, &DefinitionValidator).unwrap().catalogue
 }
 
-/// Rolls back past a new setting. Returns the list, and the kinds of the notes.
+/// Rolls back past a new setting. Returns the list as people read it, and the kinds of the notes.
 fn roll_back(catalogue: &Catalogue, revision: u64, is_named: bool) -> (Json, Vec<&'static str>) {
     let catalogue = after(catalogue, "setting", vec![setting("s", 7)]);
     let named = [id(ObjectKind::List, "l"), id(ObjectKind::Setting, "s")];
@@ -46,7 +50,7 @@ fn roll_back(catalogue: &Catalogue, revision: u64, is_named: bool) -> (Json, Vec
         RollbackOptions::default(),
     )
     .unwrap();
-    (stored(&commit(&catalogue, set)), notes.iter().map(|note| note.kind).collect())
+    (merged(&commit(&catalogue, set)), notes.iter().map(|note| note.kind).collect())
 }
 
 #[test]
@@ -170,13 +174,14 @@ fn only_patches_change_the_entries_of_reviewers() {
 
     let qualifiers = json!({ "author": "ann", "case": "7" });
     let signed = json!([{ "value": "thief", "comment": "test", "qualifiers": qualifiers }]);
-    assert_eq!(stored(&second)["entries"], signed);
+    assert_eq!(merged(&second)["entries"], signed);
     for (revision, is_named) in [(0, false), (0, true), (1, false), (1, true)] {
-        assert_eq!(roll_back(&second, revision, is_named), (stored(&second), vec!["entries_kept"]));
+        assert_eq!(roll_back(&second, revision, is_named), (merged(&second), vec!["entries_kept"]));
     }
 
     let undeclared = list(&json!({ "entries": signed }));
-    for change in [list(&seed), undeclared, Change::delete(ObjectKind::List, "l")] {
+    let emptied = list(&json!({ "entries": [], "managed_by": "reviewers" }));
+    for change in [emptied, undeclared, Change::delete(ObjectKind::List, "l")] {
         assert!(run(&second, "refused", vec![change]).is_err());
     }
     let released = json!({ "entries": [], "managed_by": "folder" });
@@ -184,21 +189,35 @@ fn only_patches_change_the_entries_of_reviewers() {
 }
 
 #[test]
-fn a_list_without_a_maintainer_keeps_only_the_entries_of_cases() {
-    let first = after(&Catalogue::default(), "first", vec![list(&json!({ "entries": [] }))]);
-    let of_case =
-        json!({ "value": "a", "expires": "2030-01-01T00:00:00Z", "comment": "case 7 by ann" });
-    let patch = json!({ "add": [{ "value": "typo" }, of_case] });
+fn people_need_no_maintainer_to_outlast_rollbacks_files_and_deletions() {
+    let file = |values: &[&str]| {
+        let entries: Vec<_> = values.iter().map(|value| json!({ "value": value })).collect();
+        vec![list(&json!({ "entries": entries }))]
+    };
+    let first = after(&Catalogue::default(), "first", file(&["freed"]));
+    let patch = json!({ "remove": ["freed"], "add": [{ "value": "thief" }] });
     let second = after(&first, "patch", vec![Change::patch("l", patch.to_string())]);
+    let expected = merged(&second);
+    assert_eq!(expected["entries"].as_array().unwrap().len(), 1);
 
-    assert_eq!(
-        roll_back(&second, 1, true),
-        (json!({ "entries": [of_case] }), vec!["entries_kept"])
-    );
+    for (revision, is_named) in [(0, false), (1, false), (1, true)] {
+        assert_eq!(
+            roll_back(&second, revision, is_named),
+            (expected.clone(), vec!["entries_kept"])
+        );
+    }
+    assert_eq!(merged(&after(&second, "apply", file(&["freed"]))), expected);
+    let deleted = after(&second, "prune", vec![Change::delete(ObjectKind::List, "l")]);
+    assert_eq!(roll_back(&deleted, 2, false).0, expected);
 
-    let cleared = after(&second, "clear", vec![Change::patch("l", r#"{"remove":["a"]}"#)]);
-    assert_eq!(roll_back(&cleared, 2, false), (stored(&cleared), vec!["entries_kept"]));
-    assert_eq!(roll_back(&cleared, 2, true).0, stored(&second));
+    // A program that puts back what it has read copies no row into the value.
+    let sent = ChangeSet::new("edit", "w", vec![list(&expected).expecting(2)]);
+    let planned = Intent::Changes(sent).plan(&second, PlanTime::Now(TimestampMs(1))).unwrap();
+    assert_eq!(stored(&commit(&second, planned)), stored(&first));
+
+    // A file that newly has the value names it.
+    let named = after(&after(&second, "without", file(&[])), "with", file(&["freed"]));
+    assert_eq!(merged(&named)["entries"][0]["value"], "freed");
 }
 
 #[test]

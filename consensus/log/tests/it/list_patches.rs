@@ -1,13 +1,16 @@
-//! Patches of lists: their results, their faults, and the way back through the history.
+//! Patches of lists: their results, their faults, and their own budget in the history.
+
+use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::catalogue::{decode_snapshot, encode_snapshot};
 use verdict_consensus::{
-    Catalogue, Change, ChangeRejected, ContentHash, Limits, ListSize, Op, plan_rollback,
+    Catalogue, Change, ChangeRejected, ChangeSet, DefinitionValidator, Limits, Op, apply,
+    plan_rollback,
 };
 
-use crate::support::{after, body, id, put, run};
+use crate::support::{DAY_MS, after, command, id, put, run, setting};
 
 fn patch(body: &Json) -> Vec<Change> {
     vec![Change::patch("l", body.to_string())]
@@ -17,31 +20,26 @@ fn whole(entries: &Json) -> Vec<Change> {
     vec![put(ObjectKind::List, "l", &json!({ "entries": entries, "owner": "fraud" }))]
 }
 
-/// Returns an entry of which a hundred fill more than one step of a list's hash.
-fn long(number: u32) -> Json {
-    json!({ "value": format!("é\"{number}"), "comment": "c".repeat(3_000) })
-}
-
 #[test]
-fn a_patch_removes_updates_and_appends() {
-    let check = |before: Json, change: Json, expected: Json| {
+fn a_patch_changes_the_rows_and_not_the_object() {
+    let check = |before: Json, change: Json, expected: &[&str]| {
         let first = after(&Catalogue::default(), "put", whole(&before));
         let done = run(&first, "patch", patch(&change)).unwrap();
         assert_eq!(done.applied.applied[0].op, Op::Put);
-        let found = body(&done.catalogue, ObjectKind::List, "l").unwrap();
-        assert_eq!(found, json!({ "entries": expected, "owner": "fraud" }));
+
+        let list = id(ObjectKind::List, "l");
+        assert!(Arc::ptr_eq(first.get(&list).unwrap(), done.catalogue.get(&list).unwrap()));
+        let merged = done.catalogue.merged_list("l").unwrap();
+        assert_eq!(merged.entries.iter().map(|entry| entry.value).collect::<Vec<_>>(), expected);
         assert!(run(&done.catalogue, "patch", patch(&change)).unwrap().applied.repeated);
     };
     let [a, b] = ["a", "b"].map(|value| json!({ "value": value }));
-    let timed = json!({ "value": "a", "expires": "2030-01-01T00:00:00Z" });
     let party = |id: &str| json!({ "value": "a", "qualifiers": { "id": id } });
-    check(json!([]), json!({ "add": [a, b, a] }), json!([a, b]));
-    check(json!([a, b, a]), json!({ "remove": ["a"] }), json!([b]));
-    check(json!([a, b]), json!({ "remove": ["b", "a"] }), json!([]));
-    check(json!([a, b]), json!({ "remove": ["a"], "add": [a] }), json!([b, a]));
-    check(json!([a, b]), json!({ "add": [timed] }), json!([timed, b]));
-    check(json!([timed, b]), json!({ "add": [a] }), json!([a, b]));
-    check(json!([party("1")]), json!({ "add": [a, party("2")] }), json!([party("1"), party("2")]));
+    check(json!([]), json!({ "add": [a, b, a] }), &["a", "b"]);
+    check(json!([a, b, a]), json!({ "remove": ["a"] }), &["b"]);
+    check(json!([a, b]), json!({ "remove": ["b", "a"] }), &[]);
+    check(json!([a, b]), json!({ "remove": ["a"], "add": [a] }), &["b", "a"]);
+    check(json!([]), json!({ "add": [party("1"), party("2"), party("1")] }), &["a", "a"]);
 }
 
 #[test]
@@ -57,49 +55,33 @@ fn a_faulty_patch_is_rejected_with_its_place() {
     check(patch(&json!({ "entries": [] })), Code::UnknownKey, ".entries");
     check(patch(&json!({ "remove": ["a", "A"] })), Code::UnknownReference, ".remove[1]");
     check(patch(&json!({ "add": [{ "value": " " }] })), Code::InvalidValue, ".add[0].value");
+    check(patch(&json!({ "remove_rows": [1] })), Code::UnknownReference, ".remove_rows[0]");
     check(vec![Change::patch("other", "{}")], Code::UnknownReference, "");
     let stale = Change::patch("l", r#"{"remove":["a"]}"#).expecting(0);
     assert!(matches!(run(&first, "r", vec![stale]), Err(ChangeRejected::Conflict(_))));
 }
 
 #[test]
-fn every_version_of_a_long_list_comes_back_from_a_small_history() {
-    let mut entries: Vec<Json> = (0..120).map(long).collect();
-    let empty = Catalogue::new(Limits { history_bytes_max: 1 << 20, ..Limits::default() });
-    // This order of fields is not the one that a patch writes.
-    let odd = json!({ "owner": "fraud", "entries": entries });
-    let mut catalogue = after(&empty, "first", vec![put(ObjectKind::List, "l", &odd)]);
-    let mut texts = vec![odd.to_string().into_bytes()];
-    let list = id(ObjectKind::List, "l");
-    for turn in 0..24_u32 {
-        let places = [0, entries.len() - 1, turn as usize * 41 % entries.len()];
-        let removed = entries.remove(places[turn as usize % 3]);
-        let updated = turn as usize * 59 % entries.len();
-        entries[updated]["comment"] = json!("short");
-        entries.push(long(1_000 + turn));
-        let add = [&entries[entries.len() - 1], &entries[updated]];
-        let change = patch(&json!({ "remove": [removed["value"]], "add": add }));
-        let expected = whole(&json!(entries));
-        let text = expected[0].body.clone().unwrap();
-        catalogue = after(&catalogue, &turn.to_string(), if turn == 9 { expected } else { change });
-        let object = catalogue.get(&list).unwrap();
-        assert!(*object.body == *text && object.hash == ContentHash::of(&text), "{turn}");
-        let parsed = object.list().unwrap();
-        let short = parsed.entries.select("short", |it| it.comment.as_deref() == Some("short"));
-        let wanted = (0..entries.len()).filter(|at| entries[*at]["comment"] == "short");
-        assert!(short.map(|(position, _)| position).eq(wanted), "{turn}");
-        texts.push(text);
+fn blocks_displace_no_rule_from_the_history_and_leave_once_they_have_ended() {
+    let limits = Limits { history_entries_max: 5, history_bytes_max: 300, ..Limits::default() };
+    let mut catalogue = after(&Catalogue::new(limits), "list", whole(&json!([])));
+    for value in [1, 2] {
+        catalogue = after(&catalogue, &format!("rule-{value}"), vec![setting("rule", value)]);
     }
-    let size = ListSize { entries: 120, bytes: texts[24].len() as u64 };
-    assert_eq!(catalogue.list_sizes().collect::<Vec<_>>(), [("l", size)]);
-    let restored = decode_snapshot(&encode_snapshot(&catalogue).unwrap()).unwrap();
-    assert!(restored == catalogue);
-    for (revision, text) in (1..).zip(&texts) {
-        assert!(
-            *restored.object_at(&list, revision).unwrap().unwrap().body == **text,
-            "{revision}"
-        );
+    for number in 0..20 {
+        let entry = json!({ "value": format!("card-{number}"), "expires": "1970-01-02" });
+        catalogue = after(&catalogue, &number.to_string(), patch(&json!({ "add": [entry] })));
     }
-    let back = plan_rollback(&restored, "back", "test", 4, &[]).unwrap();
-    assert!(back.changes[0].body.as_ref() == Some(&texts[3]));
+
+    assert_eq!(catalogue.history_len(), 3 + 5);
+    assert_eq!(plan_rollback(&catalogue, "back", "w", 2, &[]).unwrap().changes.len(), 1);
+    assert_eq!(catalogue.at_revision(5).unwrap().rows_of("l").open_len(), 2);
+    assert!(decode_snapshot(&encode_snapshot(&catalogue).unwrap()).unwrap() == catalogue);
+
+    for (day, kept) in [(2, 20), (92, 0)] {
+        let set = ChangeSet::new("later", "w", vec![setting("rule", 3)]);
+        let later = apply(&catalogue, &command(set, day * DAY_MS), 0, &DefinitionValidator);
+        let rows = later.unwrap().catalogue.rows_of("l");
+        assert_eq!((rows.open_len(), rows.iter().count()), (0, kept));
+    }
 }

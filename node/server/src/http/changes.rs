@@ -430,16 +430,32 @@ pub(super) async fn get_history(
     // Rebuilding long lists takes time.
     let writing = async move {
         let mut values = bodies.then(|| ListValues::new(&catalogue));
-        let describe = |entry: &Arc<HistoryEntry>| api::HistoryEntry {
-            is_fact: lists::is_fact(&catalogue, entry),
-            ..entry_response(entry, values.as_mut())
-        };
-        let entries = page.entries.iter().map(describe).collect();
-        json(&api::HistoryPage { entries, next: page.next })
+        let mut response = api::HistoryPage { entries: Vec::new(), next: page.next };
+        let mut bytes = 0;
+        for (position, entry) in page.entries.iter().enumerate() {
+            // A cursor names a revision and a position, so the page ends between two change sets.
+            let last = page.entries[..position].last().map(|last| last.head.revision);
+            if let Some(last) = last.filter(|last| *last != entry.head.revision)
+                && bytes > HISTORY_BYTES_MAX
+            {
+                response.next = Some(HistoryQuery::cursor_of((last, 0)));
+                break;
+            }
+
+            let described = api::HistoryEntry {
+                is_fact: lists::is_fact(&catalogue, entry),
+                ..entry_response(entry, values.as_mut())
+            };
+            bytes += serde_json::to_vec(&described).map_or(0, |text| text.len());
+            response.entries.push(described);
+        }
+        json(&response)
     };
     verdict_supervision::spawn::aside(Box::pin(writing)).await
 }
 
+/// The bytes after which a page of the history takes no further change set.
+const HISTORY_BYTES_MAX: usize = 4 << 20;
 /// The most pages that one request reads to fill its own with entries that the caller may read.
 const HISTORY_PAGES_MAX: usize = 200;
 

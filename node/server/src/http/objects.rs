@@ -7,8 +7,9 @@ use serde_json::Value as Json;
 use verdict_api as api;
 use verdict_cluster::audit::Access;
 use verdict_config::kinds::Ownership;
-use verdict_config::{Code, ObjectId, ObjectName};
+use verdict_config::{Code, ObjectId, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, ChangeRejected, Object};
+use verdict_supervision::clock;
 
 use super::admin::audit_access;
 use super::keys::Caller;
@@ -39,14 +40,34 @@ pub(super) async fn list(
     json(&api::ObjectList { objects })
 }
 
-/// Returns one object.
+/// Returns one object. A list has the entries that people have added, and lacks those that they have removed.
 pub(super) async fn get(
     State(services): SharedServices,
     request: Incoming<api::ObjectParameters>,
 ) -> Handled<api::Object> {
     let catalogue = services.runtime.log().catalogue();
-    let (object, _) = find_object(&catalogue, &caller(&request)?, request.parameters()?)?;
-    json(&object_response(&object, true))
+    let parameters = request.parameters()?;
+    let is_own = parameters.own.unwrap_or(false);
+    let (object, revision) = find_object(&catalogue, &caller(&request)?, parameters)?;
+    let Some(rows) = catalogue.list_rows().get(&object.id).filter(|_| !is_own).cloned() else {
+        return json(&object_response(&object, true));
+    };
+
+    // A list may have a million rows.
+    let writing = async move {
+        let (rows, now) = match revision {
+            Some(revision) => (rows.at_revision(revision), TimestampMs(0)),
+            None => (rows, clock::now()),
+        };
+        let mut response = object_response(&object, true);
+        if let Ok(list) = object.list() {
+            let entries = rows.merged(&list, now).entries;
+            response.body["entries"] = serde_json::to_value(entries).unwrap_or_default();
+        }
+        response.revision = object.revision.max(rows.revision());
+        json(&response)
+    };
+    verdict_supervision::spawn::aside(Box::pin(writing)).await
 }
 
 /// Returns the object that a request names, and the revision for which it asks.
@@ -55,7 +76,7 @@ pub(super) fn find_object(
     caller: &Caller,
     parameters: api::ObjectParameters,
 ) -> HandlerResult<(Arc<Object>, Option<u64>)> {
-    let api::ObjectParameters { kind, name, revision } = parameters;
+    let api::ObjectParameters { kind, name, revision, .. } = parameters;
     caller.require_kind(kind)?;
     let place =
         if caller.scope().flows.is_some() { "that the flows of this key use" } else { "here" };

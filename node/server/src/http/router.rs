@@ -96,6 +96,7 @@ pub fn table() -> RouteTable {
         .add(&api::LIST_KINDS, super::kinds::list)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)
+        .add(&api::LIST_ROWS, super::list_rows::list)
         .add(&api::LIST_FOLDERS, super::folders::list)
         .add(&api::SAVE_FOLDER, super::folders::save)
         .add(&api::LIST_FILES, super::files::list)

@@ -12,7 +12,7 @@ use verdict_api::{
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_config::definition::{ListEntries, ListPatch, QueueDefinition};
+use verdict_config::definition::{ListEntries, ListPatch, ListRows, QueueDefinition};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
@@ -55,7 +55,9 @@ struct Subject {
 struct StoredList {
     name: String,
     revision: u64,
+    /// The entries as people read them.
     entries: ListEntries,
+    rows: ListRows,
 }
 
 impl Subject {
@@ -169,8 +171,12 @@ impl Asked<'_> {
     fn stored_list(&self, name: &str) -> Result<StoredList, ClusterError> {
         let catalogue = self.cluster.log().catalogue();
         let stored = catalogue.find(ObjectKind::List, name).and_then(|object| {
-            let entries = object.list().ok()?.entries.clone();
-            Some(StoredList { name: name.to_owned(), revision: object.revision, entries })
+            Some(StoredList {
+                name: name.to_owned(),
+                revision: catalogue.last_change_of(object),
+                entries: catalogue.merged_list(name)?.entries,
+                rows: catalogue.rows_of(name),
+            })
         });
         stored.ok_or_else(|| absent(format!("The list {name} has been deleted.")))
     }
@@ -213,8 +219,8 @@ impl Asked<'_> {
 
         let mut change = Change::patch(&list.name, serde_json::to_vec(patch).unwrap_or_default());
         let (_, is_new_key) = hash_key_of(&list.entries);
-        if is_new_key || !patch.remove.is_empty() {
-            // Another change may bring a key, or another unit's entry with a removed value.
+        if is_new_key && !patch.add.is_empty() {
+            // Another change may bring a key.
             change = change.expecting(list.revision);
         }
 
@@ -347,11 +353,13 @@ impl Asked<'_> {
         let mut result = TerminationResult::default();
         for name in &names {
             let Ok(list) = self.stored_list(name) else { continue };
-            let patch = patches::lifting(&list.entries, flow, unit_hash);
-            if !patch.remove.is_empty() {
+            let patch = patches::lifting(&list.rows, flow, unit_hash);
+            if !patch.remove_rows.is_empty() {
                 let why = format!("{} reinstates a unit of {flow}: {reason}", self.caller.name);
                 self.patch_list(&subject, &list, &patch, why).await?;
-                result.entries += patch.remove.len() as u64;
+                let removed = patch.remove_rows.iter().filter_map(|id| list.rows.get(*id));
+                result.entries +=
+                    removed.map(|row| &row.value).collect::<BTreeSet<_>>().len() as u64;
             }
 
             let remaining = self.describe_remaining(&subject, name).await;

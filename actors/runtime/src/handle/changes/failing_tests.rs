@@ -79,12 +79,13 @@ fn has_only_editions(catalogue: &Catalogue, set: &ChangeSet, next: &CatalogueObj
 fn meets_later_lists(catalogue: &Catalogue, set: &ChangeSet) -> bool {
     let Some(restores) = &set.restores else { return false };
     let lists = catalogue.of_kind(ObjectKind::List);
-    let later = lists.filter(|object| object.revision > restores.to_revision);
+    let mut later = lists.filter(|object| catalogue.last_change_of(object) > restores.to_revision);
 
-    later.filter_map(|object| object.list().ok()).any(|list| {
-        list.outside_maintainer().is_some()
-            || list.published.is_some()
-            || list.entries_of_cases().next().is_some()
+    later.any(|object| {
+        let has_editions = object
+            .list()
+            .is_ok_and(|list| list.outside_maintainer().is_some() || list.published.is_some());
+        has_editions || catalogue.rows_of(object.id.name.as_str()).revision() > restores.to_revision
     })
 }
 

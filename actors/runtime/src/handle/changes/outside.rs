@@ -1,7 +1,9 @@
 //! The checks of a change for lists of names, Valkey and the duties of compliance.
 
 use verdict_compiler::{CatalogueObjects, ObjectFault, ObjectFinding, ServingState};
-use verdict_config::definition::{ListDefinition, ListPatch, Maintainer, RolloutDefinition};
+use verdict_config::definition::{
+    ListDefinition, ListPatch, Maintainer, RolloutDefinition, RowChange,
+};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, Fault, Field, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Op};
@@ -36,25 +38,36 @@ pub(super) fn future_editions(
 /// a rollout.
 pub(super) fn shrinking_lists(
     changes: &[Change],
-    next: &CatalogueObjects,
+    catalogue: &Catalogue,
     serving: &ServingState,
 ) -> Vec<ObjectFault> {
-    let check = |name: &str, body: &[u8]| {
+    let find_guarded = |name: &str| {
         let mut screens = serving.flows.values().flat_map(|served| served.flow.screens());
         let stored =
             serving.objects_of(ObjectKind::List).find(|list| list.id.name.as_str() == name);
         let before = stored?.list().ok()?;
         let is_published = before.managed_by == Some(Maintainer::Publisher);
-        if !is_published && !screens.any(|screen| **screen.list == *name) {
+        (is_published || screens.any(|screen| **screen.list == *name)).then_some(before)
+    };
+    let check = |name: &str, body: &[u8]| {
+        let before = find_guarded(name)?;
+        serde_json::from_slice::<ListDefinition>(body).ok()?.shrinking_fault(&before, clock::now())
+    };
+    let check_patch = |change: &Change| {
+        let list = find_guarded(&change.name)?;
+        let now = clock::now();
+        let patch = ListPatch::read(change.body.as_deref()?).ok()?;
+        if patch.count() == patch.add.len() {
             return None;
         }
-        serde_json::from_slice::<ListDefinition>(body).ok()?.shrinking_fault(&before, clock::now())
+        let before = catalogue.rows_of(&change.name);
+        let (after, _) = before.patched(&list, &patch, RowChange::default()).ok()?;
+        after.merged(&list, now).shrinking_fault(&before.merged(&list, now), now)
     };
     let fault_of = |change: &Change| {
         let fault = match change.kind {
-            ObjectKind::List => {
-                check(&change.name, &next.objects.get(&change.object().ok()?)?.body)
-            }
+            ObjectKind::List if change.op == Op::Patch => check_patch(change),
+            ObjectKind::List => check(&change.name, change.body.as_deref()?),
             ObjectKind::Rollout => {
                 let changes = serde_json::from_slice::<RolloutDefinition>(change.body.as_ref()?)
                     .ok()?
@@ -163,39 +176,4 @@ pub(super) fn unusable_valkey(
     let fault =
         Fault::new(Code::InvalidValue, "window_store", format!("Valkey cannot be used: {cause}"));
     moved.map(|it| ObjectFault { object: it.id.clone(), fault: fault.clone() }).collect()
-}
-
-/// Returns a finding for each whole list that lacks entries which patches have added since its last
-/// `put`. Its file may be older than they are.
-pub(super) fn undone_patches(
-    changes: &[Change],
-    next: &CatalogueObjects,
-    catalogue: &Catalogue,
-) -> Vec<ObjectFinding> {
-    let finding_of = |change: &Change| {
-        let id = change.object().ok()?;
-        let entries = catalogue.history_entries().filter(|entry| entry.object == id);
-        let patches = entries.map_while(|entry| ListPatch::read(&entry.patch.as_ref()?.body).ok());
-        let added: Vec<_> = patches.flat_map(|patch| patch.add).collect();
-        let values = added.iter().map(|entry| entry.value.as_str()).collect();
-        let present = catalogue
-            .get(&id)
-            .filter(|_| !added.is_empty())?
-            .list()
-            .ok()?
-            .entries
-            .with_values(&values);
-        let values = present.iter().map(|(_, entry)| entry.value.as_str()).collect();
-        let kept = next.objects.get(&id)?.list().ok()?.entries.with_values(&values);
-        let lost = present.len().saturating_sub(kept.len());
-        let message = format!(
-            "this removes {lost} of the entries that were added one by one: to keep such entries, give the list `managed_by: reviewers`"
-        );
-        (lost > 0).then(|| ObjectFinding::new(id, "undone_patches", "entries".into(), message))
-    };
-    changes
-        .iter()
-        .filter(|it| it.kind == ObjectKind::List && it.op == Op::Put)
-        .filter_map(finding_of)
-        .collect()
 }

@@ -50,6 +50,9 @@ pub struct Entry {
     pub(super) after: Option<Digest>,
     pub(super) evidence: Vec<Readiness>,
     pub(super) restores: Option<u64>,
+    /// The hash of a patch of rows, which the hashes of the list's value do not cover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) patch_hash: Option<ContentHash>,
 }
 
 /// A version of an object without its value.
@@ -77,7 +80,9 @@ impl Entry {
             model: it.model,
             at: it.at.to_string(),
         };
+        let patch = change.patch.as_ref().filter(|_| change.is_of_rows());
         Self {
+            patch_hash: patch.map(|patch| ContentHash::of(&patch.body)),
             revision: head.revision,
             part,
             log_index: head.log_index,

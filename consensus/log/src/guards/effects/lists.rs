@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use verdict_config::definition::{
-    FlowDefinition, ListDefinition, ListEntry, ListPatch, Maintainer, RuleDefinition,
+    FlowDefinition, ListDefinition, ListEntry, Maintainer, RowChange, RuleDefinition,
     RuleSetDefinition, SIGNATURE_COLUMNS,
 };
 use verdict_config::kinds::Influence;
@@ -120,8 +120,10 @@ fn find_movement(
         return Some(Movement { grows: false, shrinks: true });
     };
     if change.op == Op::Patch {
-        let delta = before.delta_of(&ListPatch::read(text).ok()?).ok()?;
-        return Some(compare(delta.removed.into_values(), delta.added.into_values(), now));
+        // A renewal only lengthens, so the author changes no direction.
+        let unsigned = RowChange { at: now, ..RowChange::default() };
+        let (_, delta) = catalogue.patched_rows(&list.id, text, unsigned).ok()?;
+        return Some(compare(delta.removed.into_iter(), delta.added.into_iter(), now));
     }
 
     let after = ListDefinition::from_text(text).ok()?;

@@ -148,37 +148,6 @@ impl ListDefinition {
         }
     }
 
-    /// Iterates over the entries that resolved cases and terminations have added.
-    pub fn entries_of_cases(&self) -> impl Iterator<Item = ListEntry> + '_ {
-        self.entries.select("of a case", ListEntry::is_of_review).map(|(_, entry)| entry)
-    }
-
-    /// Returns this list with the entries that resolved cases have added to the present one.
-    #[must_use]
-    pub fn with_cases_of(&self, present: &Self) -> Self {
-        let identify = |entry: &ListEntry| {
-            let unit = entry.listed_unit().map(|(flow, unit)| [flow, unit].map(str::to_owned));
-            (entry.value.clone(), unit)
-        };
-        let by_value = |entry: ListEntry| (identify(&entry), entry);
-        let mut pending: BTreeMap<_, _> = present.entries_of_cases().map(by_value).collect();
-        if pending.is_empty() {
-            return self.clone();
-        }
-
-        let mut entries = Vec::new();
-        for entry in self.entries.iter() {
-            let lasts_longer =
-                |listed: &ListEntry| entry.expires.is_some() && listed.expires > entry.expires;
-            let renewed = pending.remove(&identify(&entry)).filter(lasts_longer);
-            entries.push(renewed.unwrap_or(entry));
-        }
-        entries.extend(
-            present.entries_of_cases().filter(|entry| pending.contains_key(&identify(entry))),
-        );
-        Self { entries: entries.into(), ..self.clone() }
-    }
-
     /// Returns " of " with the edition's day and time, or nothing for a list without a date.
     #[must_use]
     pub fn describe_date(&self) -> String {

@@ -1,6 +1,7 @@
 //! Patches: changes that carry only the entries which they add to a list or remove from it.
 //!
-//! Every node applies a patch to its own copy of the list, so the resulting bytes must never change.
+//! A patch changes the list's rows. The deltas here serve the log entries of cluster version 13, whose
+//! patches changed the list's value, so their resulting bytes must never change.
 
 use std::collections::{BTreeMap, BTreeSet};
 

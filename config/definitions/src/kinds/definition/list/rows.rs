@@ -16,6 +16,7 @@ use smol_str::SmolStr;
 pub use self::patching::RowsDelta;
 use super::signature::AUTHOR;
 use super::{ListDefinition, ListEntry};
+use crate::matching::canonical;
 use crate::{OrderedMap, TimestampMs};
 
 /// The most bytes of a list's rows that have not ended. It allows 120 for each of the most rows.
@@ -110,11 +111,17 @@ impl ListRow {
         entry
     }
 
-    fn bytes(&self) -> u64 {
+    /// Returns about the bytes that the row takes in a snapshot.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
         let comment = self.comment.as_ref().map_or(0, SmolStr::len);
         let cells = self.qualifiers.iter().map(|(name, cell)| name.len() + cell.len());
         (ROW_BYTES + self.value.len() + comment + cells.sum::<usize>()) as u64
     }
+}
+
+fn to_key(value: &str) -> SmolStr {
+    SmolStr::new(canonical(value))
 }
 
 /// A row before and after some changes.
@@ -130,7 +137,7 @@ pub struct ChangedRow<'a> {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ListRows {
     by_id: OrderedMap<u64, Arc<ListRow>>,
-    /// The rows that nobody has removed.
+    /// The rows that nobody has removed, by the canonical spelling of their values.
     by_value: OrderedMap<(SmolStr, u64), ()>,
     /// The rows with an expiry that no sweep has passed yet.
     ending: OrderedMap<(TimestampMs, u64), ()>,
@@ -181,18 +188,22 @@ impl ListRows {
         self.iter().filter(move |row| !row.hides && row.is_active(now))
     }
 
-    /// Iterates over the rows with exactly this value that nobody has removed, oldest first.
-    pub fn with_value<'a>(&'a self, value: &'a str) -> impl Iterator<Item = &'a Arc<ListRow>> {
-        self.by_value
-            .range_by(move |(listed, _)| listed.as_str() < value)
-            .take_while(move |((listed, _), ())| listed.as_str() == value)
+    /// Iterates over the rows that nobody has removed with a value in any spelling, newest first.
+    pub fn with_value<'a>(
+        &'a self,
+        value: &str,
+    ) -> impl Iterator<Item = &'a Arc<ListRow>> + use<'a> {
+        let end = (to_key(value), u64::MAX);
+        let earlier = self.by_value.range_before(&end);
+        earlier
+            .take_while(move |((key, _), ())| *key == end.0)
             .filter_map(|((_, id), ())| self.get(*id))
     }
 
     /// Returns whether a person has removed the list's own entries with exactly this value.
     #[must_use]
     pub fn hides(&self, value: &str) -> bool {
-        self.with_value(value).any(|row| row.hides)
+        self.with_value(value).any(|row| row.hides && row.value == value)
     }
 
     /// Returns the rows that differ from an older version, by id. The cost follows their number.
@@ -218,14 +229,23 @@ impl ListRows {
             return older;
         }
 
-        let ended = self.ended.iter().filter_map(|((_, id), ())| self.get(*id));
-        for row in ended.filter(|row| row.removed.is_some() && row.is_in_revision(revision)) {
-            older.put(ListRow { removed: None, ..ListRow::clone(row) });
+        let mut last_change = 0;
+        for row in self.ended.iter().filter_map(|((_, id), ())| self.get(*id)) {
+            let Some(removed) = &row.removed else { continue };
+            if removed.revision <= revision {
+                last_change = last_change.max(removed.revision);
+            } else {
+                older.put(ListRow { removed: None, ..ListRow::clone(row) });
+            }
         }
-        for row in self.before(u64::MAX).take_while(|row| row.added.revision > revision) {
+        for row in self.before(u64::MAX) {
+            if row.added.revision <= revision {
+                last_change = last_change.max(row.added.revision);
+                break;
+            }
             older.take(row.id);
         }
-        older.revision = revision;
+        older.revision = last_change;
         older
     }
 
@@ -282,7 +302,7 @@ impl ListRows {
             if let Some(key) = key {
                 self.ending.insert(key, ());
             }
-            self.by_value.insert((row.value.clone(), row.id), ());
+            self.by_value.insert((to_key(&row.value), row.id), ());
             self.open_bytes += row.bytes();
         }
         self.by_id.insert(row.id, Arc::new(row));
@@ -291,7 +311,7 @@ impl ListRows {
     fn take(&mut self, id: u64) {
         let Some(row) = self.get(id).cloned() else { return };
         self.by_id.remove(&id);
-        self.by_value.remove(&(row.value.clone(), id));
+        self.by_value.remove(&(to_key(&row.value), id));
 
         let key = (row.end().unwrap_or_default(), id);
         self.ending.remove(&key);

@@ -164,12 +164,11 @@ impl ListRows {
         let added = sign(&mut entry, change);
         let mut row = self.next_row(entry, added);
 
-        let newest = self.by_value.range_before(&(row.value.clone(), u64::MAX));
-        let alike: Vec<Arc<ListRow>> = newest
-            .take_while(|((value, _), ())| *value == row.value)
+        let alike: Vec<Arc<ListRow>> = self
+            .with_value(&row.value)
             .take(COMPARED_ROWS_MAX)
-            .filter_map(|((_, id), ())| self.get(*id).cloned())
             .filter(|old| !old.hides && has_same_qualifiers(old, &row))
+            .cloned()
             .collect();
         let is_repeat = |old: &Arc<ListRow>| {
             old.expires == row.expires && (row.comment.is_none() || row.comment == old.comment)
