@@ -148,6 +148,13 @@ impl TypedObject {
                 Err(faults)
             };
         }
+        // A tree of JSON would double the memory of a long table. It serves only to report faults.
+        if id.kind == ObjectKind::Table
+            && let Ok(table) = serde_json::from_slice::<TableDefinition>(&object.body)
+            && table.validate(id.name.as_str()).is_empty()
+        {
+            return Ok(Self::new(object, TypedValue::Table(Arc::new(table))));
+        }
         let json: serde_json::Value = serde_json::from_slice(&object.body).map_err(|error| {
             vec![Fault::new(
                 Code::InvalidSyntax,

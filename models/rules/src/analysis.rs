@@ -56,6 +56,7 @@ pub(crate) fn analyse(definition: &RuleSetDefinition, set: &CompiledRuleSet) -> 
     }
     pair_findings(&analysed, &mut findings);
     name_findings(set, &mut findings);
+    range_findings(set, &mut findings);
     findings.sort_by(|a, b| (a.kind, &a.path).cmp(&(b.kind, &b.path)));
     findings
 }
@@ -82,6 +83,20 @@ fn name_findings(set: &CompiledRuleSet, findings: &mut Vec<Finding>) {
             other: None,
             message: found.message.clone(),
             refusal: None,
+        }));
+    }
+}
+
+/// Adds a finding for each range table with a row that no key can find.
+fn range_findings(set: &CompiledRuleSet, findings: &mut Vec<Finding>) {
+    for (name, table) in &set.resources.lookup_tables {
+        findings.extend(table.dead_row().map(|(row, message)| Finding {
+            kind: FindingKind::TableAmbiguous,
+            path: format!("tables.{name}.rows[{row}]"),
+            rule: String::new(),
+            other: None,
+            message: message.to_owned(),
+            refusal: Some(ChangeRejection::new(Code::TableInvalid)),
         }));
     }
 }

@@ -201,7 +201,8 @@ fn content_hash(
     tables.dedup();
     for name in tables {
         if let Some(table) = environment.tables.get(name) {
-            add("table", name, serde_json::to_vec(&**table));
+            let digest = table.digest(environment.limits.evaluation);
+            add("table", name, digest.map_or_else(|| serde_json::to_vec(&**table), Ok));
         }
     }
     hex::encode(hasher.finalize())

@@ -91,7 +91,7 @@ pub(crate) struct ResourcesBuilder<'e> {
     name_calls: HashMap<NameCall, u32>,
     /// Number of the mentions of `name_match` so far, also repeated ones.
     pub(crate) name_mentions: usize,
-    lookup_tables: BTreeMap<String, Option<u32>>,
+    lookup_tables: BTreeMap<(String, bool), Option<u32>>,
     /// Faults of lists and tables, each reported once.
     pub(crate) faults: Faults,
 }
@@ -264,18 +264,19 @@ impl<'e> ResourcesBuilder<'e> {
 
     /// Returns the position of a look-up table: outer `None` if it does not exist, inner `None` if
     /// it has faults.
-    pub(crate) fn lookup_table(&mut self, name: &str) -> Option<Option<u32>> {
-        if let Some(known) = self.lookup_tables.get(name) {
+    pub(crate) fn lookup_table(&mut self, name: &str, is_for_bins: bool) -> Option<Option<u32>> {
+        let key = (name.to_owned(), is_for_bins);
+        if let Some(known) = self.lookup_tables.get(&key) {
             return Some(*known);
         }
-        let built = LookupTable::build(self.environment.tables.get(name)?);
-        let built = built.map(|table| table.evaluated_by(self.environment.limits.evaluation));
+        let table = self.environment.tables.get(name)?;
+        let built = LookupTable::build(table, self.environment.limits.evaluation, is_for_bins);
         let built = self.collect_faults(built, "tables", name);
         let id = built.map(|table| {
             self.built.lookup_tables.push((name.into(), table));
             position(self.built.lookup_tables.len() - 1)
         });
-        self.lookup_tables.insert(name.to_owned(), id);
+        self.lookup_tables.insert(key, id);
         Some(id)
     }
 

@@ -38,6 +38,8 @@ mod lookup;
 mod outputs;
 mod policy;
 mod range_findings;
+mod range_keys;
+mod ranges;
 mod text_findings;
 
 use bits::Bits;
@@ -45,6 +47,7 @@ use column::Column;
 
 pub use findings::{TableFinding, TableFindingKind};
 pub use lookup::LookupTable;
+pub use ranges::KeyRange;
 
 /// Maximum number of rows of a decision table.
 pub const ROWS_MAX: usize = 20_000;

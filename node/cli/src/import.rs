@@ -3,6 +3,7 @@
 mod events;
 pub mod history;
 mod outcomes;
+mod ranges;
 mod sanctions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,9 @@ pub enum ImportCommand {
     /// Make a sanctions list from the files of OFAC, the UN, the EU, the UK, trade.gov or OpenSanctions.
     #[command(after_help = sanctions::HELP)]
     Sanctions(sanctions::SanctionsArgs),
+    /// Make a table of IP ranges from a MaxMind DB file, or the CSV of Tor, DB-IP or IP2Location.
+    #[command(after_help = ranges::HELP)]
+    Ranges(ranges::RangesArgs),
 }
 
 /// Arguments of `import flagd`.
@@ -75,6 +79,7 @@ pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
         ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
         ImportCommand::Sanctions(arguments) => sanctions::import(arguments, output),
+        ImportCommand::Ranges(arguments) => ranges::import(arguments, output),
         ImportCommand::History(arguments) => history::import(arguments, output),
         ImportCommand::Events(arguments) => events::import(arguments, output),
         ImportCommand::Outcomes(arguments) => outcomes::import(arguments, output),

@@ -517,7 +517,9 @@ impl<'a> Compiler<'a> {
                 member("feature list", &digest.unwrap_or_else(whole));
             }
             for table in names.lookups.iter().filter_map(|it| self.dependencies.tables.get(&it.0)) {
-                member("feature table", &json(serde_json::to_value(table.as_ref())));
+                let digest = table.digest(self.dependencies.limits.evaluation);
+                let whole = || json(serde_json::to_value(table.as_ref()));
+                member("feature table", &digest.unwrap_or_else(whole));
             }
         }
         for (name, model) in &self.models {

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use verdict_config::matching::NetworkLengths;
+use verdict_config::matching::{NetworkLengths, Subject};
 use verdict_config::{Code, EvaluationVersion, FieldType, TimestampMs};
 
 use super::calendar::is_calendar;
@@ -395,10 +395,12 @@ impl Checker<'_, '_> {
     }
 
     fn lookup(&mut self, table: &Node, column: &Node, key: &Node) -> Option<Typed> {
+        let written_key = key.to_string();
         let key = self.text(key);
         let column_name = self.literal(column, "a column's name");
         let name = self.literal(table, "a table's name")?;
-        let Some(id) = self.builder.lookup_table(name) else {
+        let is_for_bins = Subject::from_names(&[name, &written_key]) == Subject::Bin;
+        let Some(id) = self.builder.lookup_table(name, is_for_bins) else {
             let known = self.builder.environment.tables.keys().map(String::as_str);
             let message = unknown_name("table", name, known);
             self.add_fault(Code::UnknownReference, table, &message);

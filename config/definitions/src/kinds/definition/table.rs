@@ -1,17 +1,22 @@
 //! Tables of text cells.
 
+use std::any::Any;
 use std::collections::{BTreeSet, HashSet};
+use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::fault::BoundedFaults;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
-use crate::{Code, Date, Fault, Faults};
+use crate::{Code, Date, EvaluationVersion, Fault, Faults};
 
 /// Maximum number of rows in a table.
 pub const ROWS_MAX: usize = 1_000_000;
 /// Maximum number of columns in a table.
 pub const COLUMNS_MAX: usize = 64;
+/// The most rows that the hash of a rule set or a flow takes whole, and not as a digest.
+const HASHED_WHOLE_MAX: usize = 1_000;
 
 /// A table; the file is `tables/NAME.csv`. The user of the table defines the meaning of its
 /// columns. In a decision table, columns named `then.*` are outputs and all others are conditions
@@ -32,6 +37,55 @@ pub struct TableDefinition {
     /// The last day on which the object may be in use without a new review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_by: Option<Date>,
+    /// What all readers of the table compute only once.
+    #[serde(skip)]
+    pub cache: TableCache,
+}
+
+/// The results that are computed from a table. A copy starts without them, because it may change.
+#[derive(Debug, Default)]
+pub struct TableCache {
+    digest: OnceLock<[u8; 32]>,
+    index: OnceLock<Box<dyn Any + Send + Sync>>,
+}
+
+impl Clone for TableCache {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl PartialEq for TableCache {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for TableCache {}
+
+impl TableDefinition {
+    /// Returns the index of the table, which the first caller builds.
+    pub fn index<T: Any + Clone + Send + Sync>(&self, build: impl Fn() -> T) -> T {
+        let index = self.cache.index.get_or_init(|| Box::new(build()));
+        index.downcast_ref::<T>().cloned().unwrap_or_else(build)
+    }
+
+    /// Returns the hash that stands for a long table in the hashes of rule sets and flows.
+    #[must_use]
+    pub fn digest(&self, evaluation: EvaluationVersion) -> Option<Vec<u8>> {
+        let compute = || Sha256::digest(serde_json::to_vec(self).unwrap_or_default()).into();
+        let is_long = evaluation >= EvaluationVersion::V6 && self.rows.len() > HASHED_WHOLE_MAX;
+        is_long.then(|| self.cache.digest.get_or_init(compute).to_vec())
+    }
+}
+
+/// Reads the columns of a stored table. It need not read the rows, which usually come after them.
+fn read_columns(text: &[u8]) -> Option<Vec<String>> {
+    let leading = text.strip_prefix(br#"{"columns":"#).and_then(|rest| {
+        let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<Vec<String>>();
+        values.next()?.ok()
+    });
+    leading.or_else(|| Some(parse_stored::<TableDefinition>(text)?.columns))
 }
 
 impl Kind for TableDefinition {
@@ -77,14 +131,12 @@ impl Kind for TableDefinition {
 
     /// The columns.
     fn parts_in_text(text: &[u8]) -> BTreeSet<String> {
-        let table: Option<Self> = parse_stored(text);
-        table.map(|table| table.columns.into_iter().collect()).unwrap_or_default()
+        read_columns(text).into_iter().flatten().collect()
     }
 
     /// The columns, in their order.
     fn interface_in_text(text: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let table: Self = parse_stored(text)?;
-        Some(table.columns.into_iter().map(String::into_bytes).collect())
+        Some(read_columns(text)?.into_iter().map(String::into_bytes).collect())
     }
 }
 

@@ -30,19 +30,29 @@ impl TextUndo {
     /// braces, so it fits any spelling and any order of entries.
     #[must_use]
     pub fn between(earlier: &[u8], later: &[u8]) -> Self {
+        Self::between_pieces(earlier, later, b'{')
+    }
+
+    /// Creates the way from one table back to another, row by row.
+    #[must_use]
+    pub fn between_tables(earlier: &[u8], later: &[u8]) -> Self {
+        Self::between_pieces(earlier, later, b'[')
+    }
+
+    fn between_pieces(earlier: &[u8], later: &[u8], opening: u8) -> Self {
         let common = earlier.iter().zip(later).take_while(|(old, new)| old == new).count();
-        let is_brace = |byte: &u8| *byte == b'{';
+        let is_opening = |byte: &u8| *byte == opening;
 
         let mut starts = BTreeMap::new();
         let mut offset = common;
-        for piece in later[common..].split_inclusive(is_brace) {
+        for piece in later[common..].split_inclusive(is_opening) {
             starts.entry(piece).or_insert(offset);
             offset += piece.len();
         }
 
         let mut parts: Vec<(Vec<u8>, Range<usize>)> = Vec::new();
         let mut dropped = Vec::new();
-        for piece in earlier[common..].split_inclusive(is_brace) {
+        for piece in earlier[common..].split_inclusive(is_opening) {
             if let Some((_, kept)) = parts.last_mut()
                 && dropped.is_empty()
                 && later[kept.end..].starts_with(piece)
