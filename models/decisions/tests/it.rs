@@ -14,6 +14,7 @@ mod it {
     pub mod answer;
 
     pub mod compile;
+    pub mod computed_keys;
     pub mod control_group;
     pub mod ensembles;
     pub mod experiments;

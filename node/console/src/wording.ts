@@ -81,7 +81,7 @@ function span(length: string): string {
 }
 
 function windowOf(name: string, flow?: Flow): FlowWindow | undefined {
-  const [, of, over = "", key = "", value] = /^window_(\w+)\("(\w+)", (\w+)(?:, (\w+))?\)$/.exec(name) ?? [];
+  const [, of, over = "", key = "", value] = /^window_(\w+)\("(\w+)", (\w+(?:\(\w+\))?)(?:, (\w+))?\)$/.exec(name) ?? [];
   return of ? { of, over, key, value } : name.startsWith("windows.") ? flow?.windows?.[name.slice(8)] : undefined;
 }
 
@@ -92,7 +92,7 @@ export function describeFact({ name, value }: { name: string; value?: unknown },
   // A condition, a delay or another flow has no short sentence.
   if (!window || window.where || window.delay || window.flow)
     return `${window?.description?.replace(/\.$/, "") ?? phrase(name.replace(/^(windows|features)\./, "").replace(/^scores\.(.*)/, "$1 score"))}: ${shown}`;
-  const keys = [window.key].flat().map((key) => noun(key));
+  const keys = [window.key].flat().map((key) => noun(key.replace(/^(network|email_domain)\(\w+\)$/, "$1")));
   const whose = keys.length ? ` with this ${keys.join(" and ")}` : "";
   const scope = `${whose} ${window.over === "ever" ? "so far" : `in ${span(window.over)}`}`;
   const event = /^pay(ment)?s?$|_payments?$/.test(flow?.flow ?? "") ? "payment" : "request";

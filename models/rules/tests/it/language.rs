@@ -85,6 +85,30 @@ fn arithmetic_errors_are_unknown() {
 }
 
 #[test]
+fn networks_prefixes_and_zones_come_from_fields() {
+    let world = World::new();
+    let input = json!({ "name": "203.0.113.9", "description": "2001:db8:77:1::5", "card_id": "411ü22",
+        "country": "asia/kolkata", "opened_at": "2026-01-31T20:00:00Z" });
+    check_all(
+        &world,
+        &input,
+        &[
+            ("network(name) == '203.0.113.0/24'", "true"),
+            ("network(name, 16) == '203.0.0.0/16'", "true"),
+            ("network(description, 16) == '2001:db8:77:1::/64'", "true"),
+            ("network(description, 16, 48) == '2001:db8:77::/48'", "true"),
+            ("network(card_id) == name", "not_an_ip_address"),
+            ("card_id.substring(2, 6) == '1ü22'", "true"),
+            ("card_id.substring(0, 7) == name", "too_short"),
+            ("opened_at.getHours(country) == 1", "true"),
+            ("opened_at.date(country) == '2026-02-01'", "true"),
+            ("opened_at.getHours(has(amount) ? country : '-03:00') == 17", "true"),
+            ("opened_at.getHours(name) == 20", "unknown_zone"),
+        ],
+    );
+}
+
+#[test]
 fn unknown_values_follow_kleene_logic() {
     let world = World::new();
     let input = json!({ "count": 1, "active": true });

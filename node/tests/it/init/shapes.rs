@@ -131,6 +131,22 @@ fn orders_show_a_domain_and_a_card_from_another_country() {
 }
 
 #[test]
+fn payments_show_a_network_whose_addresses_hardly_repeat() {
+    let walk = walk("origin,amount", "", |_, day, random, rows| {
+        let amount = format!("{:.2}", 100.0 * random.unit());
+        let is_attack = random.below(100) == 0;
+        let network = format!("10.{}.{}", random.below(256), random.below(256));
+        let hosts = if is_attack { 12 } else { 1 };
+        for host in 1..=hosts {
+            let at = day + f64::from(host) * 0.0005;
+            rows.push((at, format!("{network}.{host},{amount}"), is_attack));
+        }
+    });
+
+    assert!(walk.written["key_bytes"]["network(origin)"].is_u64(), "{}", walk.written);
+}
+
+#[test]
 fn a_short_file_trains_with_its_cold_rows() {
     let walk = walk("card,amount", "", |number, day, random, rows| {
         let is_bad = random.unit() < 0.08 && !(20.0..60.0).contains(&day);
