@@ -169,7 +169,9 @@ impl Comparison {
         let (is_unchanged, base_hash) = (draft.is_same(&base), *base.flow.content_hash());
         let targeted_at = base.targeting.iter().map(|object| object.revision).max().unwrap_or(0);
         let is_of_base = |origin: &Origin| {
-            origin.flow_hash == base_hash && origin.revision >= targeted_at.max(NO_REVISION + 1)
+            origin.flow_hash == base_hash
+                && !base.patches_lists()
+                && origin.revision >= targeted_at.max(NO_REVISION + 1)
         };
         let warm_from = records.warm_from(&draft.flow).max(records.warm_from(&base.flow));
         let mut remarks = Remarks::default();

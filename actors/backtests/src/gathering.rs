@@ -13,7 +13,7 @@ use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, JournalId};
 
-use crate::pages::{self, Entry, Origin, Page, PageQuery};
+use crate::pages::{self, Entry, NO_REVISION, Origin, Page, PageQuery};
 use crate::peers::Peers;
 use crate::sorting::Sorter;
 use crate::version::{Version, reach_ms};
@@ -75,7 +75,10 @@ impl Record {
 
     pub fn to_past(&self) -> PastDecision {
         let entry = &self.entry;
+        let decided = entry.decided.as_ref().filter(|decided| decided.revision != NO_REVISION);
         PastDecision {
+            revision: decided.map(|decided| decided.revision),
+            list_results: decided.map(|decided| decided.list_results.clone()).unwrap_or_default(),
             id: DecisionId(entry.id).to_string().into(),
             as_of: entry.as_of,
             unit: entry.unit.as_deref().map(str::to_owned),

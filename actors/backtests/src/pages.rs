@@ -96,6 +96,8 @@ pub(super) struct Decided {
     pub is_partial: bool,
     /// Whether its rules or one of its models failed.
     pub is_degraded: bool,
+    /// The results that people's entries of lists have changed.
+    pub list_results: Vec<u8>,
 }
 
 /// The properties of a decision that determine which of its window values a job can use.
@@ -334,6 +336,7 @@ impl Reader<'_> {
             is_partial: open.windows_partial,
             is_degraded: open.rules_failure.is_some()
                 || open.calls.iter().any(|call| call.result.is_err()),
+            list_results: record.list_results().to_vec(),
             facts,
         };
         Ok(Entry {

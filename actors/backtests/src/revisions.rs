@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use verdict_actors::RuntimeError;
 use verdict_actors::backtests::{Period, refusal};
 use verdict_compiler::CatalogueObjects;
-use verdict_config::definition::{Outcome, currency_code};
+use verdict_config::definition::{ListRow, Outcome, RowChange, currency_code};
 use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, HistoryEntry};
 use verdict_history::backtest::BacktestOptions;
@@ -94,9 +94,14 @@ impl<'a> Replay<'a> {
 
     /// Returns `None` for a request that the flow rejects.
     fn decide(&mut self, work: &mut Work<'_>, record: &Record) -> Option<Outcome> {
+        let mut past = record.to_past();
+        // The hits in the record may come from entries that an earlier revision lacks.
+        if past.revision > Some(self.version.revision) {
+            past.list_results.clear();
+        }
         let recorded =
             |at: usize| self.records.recorded(&record.entry, self.version.definitions.get(at)?);
-        let mut session = self.timeline.begin_with(&record.to_past(), recorded).ok()?;
+        let mut session = self.timeline.begin_with(&past, recorded).ok()?;
         let decision = self.timeline.decide(&mut session, &work.handle.job_access().scorer());
         if let Some(failure) = &decision.model_failure {
             let model = failure.split(':').next().unwrap_or_default();
@@ -250,7 +255,34 @@ impl RecallSearch {
             );
             Ok((entry.object.clone(), before?, after?))
         };
-        changes_of(&self.catalogue, self.cause.revision).map(read).collect()
+        // A patch leaves the value of its list as it is.
+        let changes_value = |entry: &&Arc<HistoryEntry>| {
+            entry.before.as_ref().map(|version| version.hash)
+                != entry.after.as_ref().map(|version| version.hash)
+        };
+        changes_of(&self.catalogue, self.cause.revision).filter(changes_value).map(read).collect()
+    }
+
+    /// Takes back what the revision did to people's entries, as a candidate's change would.
+    fn undo_rows(&self, objects: &mut CatalogueObjects) {
+        let cause = self.cause.revision;
+        let undo = Arc::new(RowChange { revision: objects.revision + 1, ..RowChange::default() });
+
+        for entry in changes_of(&self.catalogue, cause) {
+            let Some(before) = objects.rows.get(&entry.object) else { continue };
+            let mut rows = before.clone();
+            for row in before.iter() {
+                let row = if row.added.revision == cause {
+                    ListRow { removed: Some(Arc::clone(&undo)), ..ListRow::clone(row) }
+                } else if row.removed.as_ref().is_some_and(|removed| removed.revision == cause) {
+                    ListRow { added: Arc::clone(&undo), removed: None, ..ListRow::clone(row) }
+                } else {
+                    continue;
+                };
+                rows.put(row);
+            }
+            objects.rows.insert(entry.object.clone(), rows);
+        }
     }
 
     /// Compiles a revision as it was, and with the changes taken back.
@@ -270,6 +302,7 @@ impl RecallSearch {
                 None => objects.delete(id),
             }
         }
+        self.undo_rows(&mut objects);
         Ok([with, Version::compile(access, &objects, &work.flow)?])
     }
 

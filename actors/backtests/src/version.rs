@@ -11,7 +11,7 @@ use verdict_config::ObjectKind;
 use verdict_config::definition::LabelDefinition;
 use verdict_config::flags::FlagSet;
 use verdict_consensus::{Change, Object};
-use verdict_decisions::CompiledFlow;
+use verdict_decisions::{CompiledFlow, ListEdits, ListHistory};
 use verdict_history::{Knowledge, Timeline};
 
 use crate::revealing::Conditions;
@@ -23,6 +23,11 @@ pub(super) struct Version {
     pub definitions: Vec<String>,
     /// The objects that target its decisions, and that its hash does not cover.
     pub targeting: Vec<Arc<Object>>,
+    /// The last revision in which people changed one of its lists.
+    edited_at: u64,
+    /// The revision of the catalogue. Later rows of lists are those of a candidate.
+    pub revision: u64,
+    lists: ListEdits,
     flags: Arc<FlagSet>,
     conditions: Conditions,
 }
@@ -72,6 +77,13 @@ impl Version {
         Ok(Self {
             label: label_of(&state, name).cloned(),
             definitions: flow.windows().iter().map(|read| flow.window_definition(read)).collect(),
+            edited_at: flow
+                .list_names()
+                .map(|list| state.lists.revision_of(list))
+                .max()
+                .unwrap_or(0),
+            revision: objects.revision,
+            lists: state.lists.clone(),
             flags: Arc::clone(&state.flags),
             conditions: Conditions::of(&state, name),
             targeting,
@@ -82,7 +94,15 @@ impl Version {
     /// Returns whether two versions decide alike.
     pub fn is_same(&self, other: &Self) -> bool {
         let hashes = |of: &Self| of.targeting.iter().map(|it| it.hash).collect::<Vec<_>>();
-        self.flow.content_hash() == other.flow.content_hash() && hashes(self) == hashes(other)
+        self.flow.content_hash() == other.flow.content_hash()
+            && hashes(self) == hashes(other)
+            && self.edited_at == other.edited_at
+            && !self.patches_lists()
+    }
+
+    /// Returns whether the version changes people's entries at every time.
+    pub const fn patches_lists(&self) -> bool {
+        self.edited_at > self.revision
     }
 
     /// Returns the fields whose values a person can learn through the changes that made this version.
@@ -112,6 +132,7 @@ impl Version {
     /// Returns empty windows.
     pub fn timeline(&self) -> Timeline {
         let knowledge = Knowledge { labels: true, other_flows: true };
-        Timeline::new(Arc::clone(&self.flow), Arc::clone(&self.flags), knowledge)
+        let lists = ListHistory::new(&self.lists, self.flow.list_names(), self.revision);
+        Timeline::new(Arc::clone(&self.flow), Arc::clone(&self.flags), knowledge).with_lists(lists)
     }
 }

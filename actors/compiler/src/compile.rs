@@ -10,6 +10,7 @@ pub(crate) mod flows;
 pub(super) mod ineffective_experiments;
 mod invisible_characters;
 pub(super) mod list_entries;
+mod list_rows;
 mod missing_flags;
 mod overdue_reviews;
 mod overlapping_experiments;
@@ -31,7 +32,7 @@ use verdict_config::{
     Code, Fault, Faults, ObjectId, ObjectKind, ObjectName, OrderedMap, TimestampMs,
 };
 use verdict_consensus::Object;
-use verdict_decisions::ModelInterface;
+use verdict_decisions::{ListEdits, ModelInterface};
 use verdict_rules::RuleLimits;
 
 use super::objects::{TypedObject, TypedValue, objects_of_kind};
@@ -92,6 +93,7 @@ pub fn compile(
     compiler.compile_flags();
     compiler.report_unreachable_shares();
     compiler.compile_flows();
+    compiler.index_list_rows();
     compiler.report_disabled_flags();
     compiler.find_unfit_models();
     compiler.compile_experiments();
@@ -121,6 +123,7 @@ struct Compiler<'a> {
     report: CheckReport,
     changed: Vec<ChangedObject<'a>>,
     typed: OrderedMap<ObjectId, TypedObject>,
+    lists: ListEdits,
     flags: Option<Arc<FlagSet>>,
     models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
     flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
@@ -145,7 +148,10 @@ impl<'a> Compiler<'a> {
         previous: Option<&'a ServingState>,
         options: CompileOptions,
     ) -> Self {
+        let known = previous.map(|state| state.lists.clone()).unwrap_or_default();
+        let rows = objects.rows.iter().map(|(id, rows)| (id.name.as_str(), rows));
         Self {
+            lists: known.with_rows(rows),
             objects,
             previous,
             options,
@@ -257,6 +263,8 @@ impl<'a> Compiler<'a> {
                 flags,
                 readers,
                 flows: self.flows,
+                lists: self.lists,
+                rows: self.objects.rows.clone(),
                 former_fields: self.objects.former_fields.clone(),
                 experiments: self.experiments,
                 refused_experiments: self.refused_experiments,

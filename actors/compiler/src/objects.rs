@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use verdict_config::catalogue::{CatalogueText, SourceObject};
 use verdict_config::definition::{
-    ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, MetricDefinition,
-    RuleSetDefinition, SnoozeDefinition, TableDefinition,
+    ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, ListPatch, ListRows,
+    MetricDefinition, RowChange, RuleSetDefinition, SnoozeDefinition, TableDefinition,
 };
 use verdict_config::kinds::{Kind, ObjectValue, Reference};
 use verdict_config::model::ModelObject;
 use verdict_config::{
     Code, EvaluationVersion, Fault, Faults, ObjectId, ObjectKind, ObjectType, OrderedMap,
+    TimestampMs,
 };
 use verdict_consensus::{Catalogue, FormerFields, Object, Op};
 
@@ -26,6 +27,8 @@ pub struct CatalogueObjects {
     pub evaluation: EvaluationVersion,
     /// The objects, each with the revision that last changed it; 0 if it was never committed.
     pub objects: OrderedMap<ObjectId, Arc<Object>>,
+    /// The rows that people have added to lists.
+    pub rows: OrderedMap<ObjectId, ListRows>,
     /// The fields that flows had in other revisions.
     pub former_fields: FormerFields,
 }
@@ -38,6 +41,7 @@ impl From<&Catalogue> for CatalogueObjects {
             at_ms: catalogue.at().0,
             evaluation: EvaluationVersion::CURRENT,
             objects,
+            rows: catalogue.list_rows().clone(),
             former_fields: catalogue.former_fields().clone(),
         }
     }
@@ -91,20 +95,28 @@ impl CatalogueObjects {
                     next.objects.insert(id.clone(), Arc::new(Object::copied(id, body, revision)));
                 }
                 (Op::Patch, Some(patch)) => {
-                    // No rule reads the author of an entry.
-                    let unsigned = verdict_config::definition::Signature::default();
-                    let object =
-                        match Object::patched(next.objects.get(&id), patch, revision, unsigned) {
-                            Ok((object, _)) => object,
-                            Err(faults) => Object::faulty_list(id.clone(), faults),
-                        };
-                    next.objects.insert(id, Arc::new(object));
+                    // The log's dry run reports the faults of a patch.
+                    if let Some(rows) = next.patched_rows(&id, patch) {
+                        next.rows.insert(id, rows);
+                    }
                 }
                 (Op::Delete, _) => next.delete(&id),
                 (Op::Put | Op::Patch, None) => {}
             }
         }
         next
+    }
+
+    fn patched_rows(&self, id: &ObjectId, patch: &[u8]) -> Option<ListRows> {
+        let list = self.objects.get(id)?.list().ok()?;
+        let patch = ListPatch::read(patch).ok()?;
+        let revision = self.revision.saturating_add(1);
+        // No rule reads the author of an entry.
+        let change = RowChange { revision, at: TimestampMs(self.at_ms), ..RowChange::default() };
+
+        let before = self.rows.get(id).cloned().unwrap_or_default();
+        let (rows, _) = before.patched(&list, &patch, change).ok()?;
+        Some(rows)
     }
 }
 

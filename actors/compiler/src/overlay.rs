@@ -39,7 +39,15 @@ impl Replacements {
         }
         let (revision, at_ms) = (state.revision, state.at.0);
         let former_fields = state.former_fields.clone();
-        CatalogueObjects { revision, at_ms, evaluation: state.evaluation(), objects, former_fields }
+        let rows = state.rows.clone();
+        CatalogueObjects {
+            revision,
+            at_ms,
+            evaluation: state.evaluation(),
+            objects,
+            rows,
+            former_fields,
+        }
     }
 
     /// Returns whether a catalogue has exactly these values.
@@ -77,6 +85,10 @@ impl Overlay {
         let options = CompileOptions { limits: base.limits, check: false };
         let compilation = compile(&replacements.over(base), Some(previous), options);
         let Some(state) = compilation.state else { return Err(Box::new(compilation.report)) };
+        // Its decisions read the entries of the catalogue's own state.
+        for reader in state.flows.values().flat_map(|served| served.flow.list_readers()) {
+            reader.prepare(&base.lists);
+        }
         let score = flow.and_then(|flow| compared_score(base, &state, flow));
         let models = flow.map(|flow| state.called_models(flow)).unwrap_or_default();
         let positive_labels = [base, &state].map(|state| {

@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use verdict_config::definition::{ExperimentDefinition, allows_region, keep_days_for_label};
+use verdict_config::definition::{
+    ExperimentDefinition, ListRows, allows_region, keep_days_for_label,
+};
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 use verdict_consensus::{FormerFields, Object};
 use verdict_decisions::request::SlotReader;
-use verdict_decisions::{CompiledFlow, CompletedDecision, ModelInterface, Session};
+use verdict_decisions::{CompiledFlow, CompletedDecision, ListEdits, ModelInterface, Session};
 use verdict_journal::flows::FlowLease;
 use verdict_rules::RuleLimits;
 
@@ -30,6 +32,10 @@ pub struct ServingState {
     pub flags: Arc<FlagSet>,
     /// The flows by name.
     pub flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
+    /// People's entries of lists, indexed for the flows.
+    pub lists: ListEdits,
+    /// The same entries as the catalogue has them.
+    pub(crate) rows: OrderedMap<ObjectId, ListRows>,
     /// The fields that flows had in other revisions.
     pub former_fields: FormerFields,
     /// The flows that have windows, by the flow that they count.
@@ -61,6 +67,15 @@ impl ServingState {
     #[must_use]
     pub const fn evaluation(&self) -> EvaluationVersion {
         self.limits.evaluation
+    }
+
+    /// Makes this state's entries of lists the present ones of its flows. The flows are shared with
+    /// speculative states, so only the state that is served may do that.
+    pub fn share_lists(&self) {
+        let overlays = self.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
+        for served in self.flows.values().cloned().chain(overlays) {
+            served.flow.set_present_lists(&self.lists);
+        }
     }
 
     /// Returns the days for which a flow's records stay, or `None` for the node's `default_days`.

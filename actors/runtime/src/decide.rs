@@ -263,6 +263,7 @@ impl<'a> Decision<'a> {
         let mut session = self.served.flow.begin(BeginOptions {
             request,
             flags: &self.source.flags,
+            lists: &self.state.lists,
             region: self.core.region_in(self.state),
             id: id.to_string().into(),
             received_at: self.timing.received_at,

@@ -116,6 +116,7 @@ impl Publisher {
             // The windows of an overlay count from the first request on. Its loader reports faults.
             drop(catch_panic("overlay", || rollout.compile(&state)));
         }
+        state.share_lists();
         let state = Arc::new(state);
         compiled.record_served(&state);
         // Loading also fetches a version that this node lacks.
@@ -264,6 +265,7 @@ impl Publisher {
         }
         retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
+        state.share_lists();
         if self.backfill.prepare(&state) {
             // The node is ready while it waits.
             self.serving.set_status(PublisherStatus { faults: Vec::new(), ..status.clone() });

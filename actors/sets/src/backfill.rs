@@ -10,6 +10,7 @@ use std::sync::Arc;
 use verdict_config::definition::SetQuery;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
+use verdict_decisions::ListHistory;
 use verdict_decisions::record::StoredValue;
 use verdict_history::{KeyWork, Knowledge, Timeline};
 use verdict_journal::Place;
@@ -191,9 +192,15 @@ impl Backfill {
         reads.sort_unstable();
         self.compute(&reads, columns, selection);
 
-        for draft in selection.rows.values_mut() {
+        // A model must not learn from the blocks that followed a chargeback.
+        let flow = &columns.flow;
+        let mut lists = ListHistory::new(&flow.present_lists(), flow.list_names(), u64::MAX);
+        let mut drafts: Vec<_> = selection.rows.values_mut().collect();
+        drafts.sort_by_key(|draft| draft.pending.as_ref().map(|pending| pending.as_of));
+        for draft in drafts {
             if let Some(pending) = draft.pending.take() {
-                cells::complete(&mut draft.row, &pending, query, columns);
+                lists.move_to_time(pending.as_of);
+                cells::complete(&mut draft.row, &pending, query, columns, lists.edits());
             }
         }
     }

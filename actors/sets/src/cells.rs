@@ -10,7 +10,7 @@ use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Facts, TimestampMs, Value};
 use verdict_decisions::flow::cell;
 use verdict_decisions::record::StoredValue;
-use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord};
+use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, ListEdits};
 use verdict_journal::Journal;
 use verdict_learning::set::{MoneyField, SetRow};
 
@@ -183,7 +183,13 @@ impl Source<'_> {
 }
 
 /// Computes the cells that a row lacks. The backfill has added its windows to `pending`.
-pub(super) fn complete(row: &mut SetRow, pending: &Pending, query: &SetQuery, columns: &Columns) {
+pub(super) fn complete(
+    row: &mut SetRow,
+    pending: &Pending,
+    query: &SetQuery,
+    columns: &Columns,
+    lists: &ListEdits,
+) {
     let flow = &columns.flow;
     let window = |key: usize| {
         pending.windows.iter().find(|(known, _)| *known == key).map(|(_, it)| Value::from(it))
@@ -202,7 +208,9 @@ pub(super) fn complete(row: &mut SetRow, pending: &Pending, query: &SetQuery, co
             Some(value.as_ref().map(Value::from))
         };
         let windows: Vec<_> = windows.collect();
-        flow.features().evaluate(&Facts { slots }, &windows, pending.as_of, recorded)
+        let mut facts = Facts::new(slots);
+        lists.attach_to(&mut facts);
+        flow.features().evaluate(&facts, &windows, pending.as_of, recorded)
     };
     for position in &pending.columns {
         let value = match columns.computed.get(position) {

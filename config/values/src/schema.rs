@@ -211,9 +211,29 @@ pub enum Decimals {
 pub struct Facts {
     /// One entry per field of the schema, in the same order.
     pub slots: Vec<Option<Value>>,
+    /// People's entries of lists, as the request sees them.
+    pub lists: AttachedLists,
+}
+
+/// The view of people's list entries that belongs to some facts. It travels with them, so that every
+/// rule, feature and condition of a decision sees the same entries. Only the rules know its type.
+#[derive(Debug, Clone, Default)]
+pub struct AttachedLists(pub Option<std::sync::Arc<dyn std::any::Any + Send + Sync>>);
+
+impl PartialEq for AttachedLists {
+    /// The view is no part of the input.
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl Facts {
+    /// Creates the facts from one value for each field.
+    #[must_use]
+    pub const fn new(slots: Vec<Option<Value>>) -> Self {
+        Self { slots, lists: AttachedLists(None) }
+    }
+
     /// Returns the value in a slot.
     #[must_use]
     pub fn get(&self, slot: u32) -> Option<&Value> {
@@ -355,7 +375,7 @@ impl Schema {
                 faults.push(Fault::new(Code::MissingKey, format!("input.{name}"), message));
             }
         }
-        if faults.is_empty() { Ok(Facts { slots }) } else { Err(faults) }
+        if faults.is_empty() { Ok(Facts::new(slots)) } else { Err(faults) }
     }
 
     fn unknown_field(&self, name: &str) -> Fault {

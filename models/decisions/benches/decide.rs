@@ -135,6 +135,7 @@ fn decide(
         id: "01KB0Q2W3E4R5T6Y7U8I9O0P1A".into(),
         received_at: RECEIVED_AT,
         revision: 1_234,
+        lists: &Default::default(),
         snoozes: &[],
     };
     let mut session = flow.begin(options).ok()?;

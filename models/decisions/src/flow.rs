@@ -14,6 +14,7 @@ mod crosswalk;
 mod ensembles;
 mod hierarchy;
 pub mod links;
+mod lists;
 mod models;
 mod raw_rows;
 mod reads;
@@ -29,11 +30,12 @@ mod unknown_fields;
 mod windows;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
 use verdict_config::{ChangeRejection, Code, EvaluationVersion, Faults, ObjectKind, Schema};
+use verdict_rules::lists::ListEdits;
 use verdict_rules::{CompiledRuleSet, FeatureSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
@@ -49,7 +51,7 @@ pub use models::FlowModel;
 pub use models::cell;
 pub(crate) use selection::{Choice, Selection};
 pub(crate) use sets::{FlowRule, FlowSet};
-pub(crate) use snoozes::{SnoozedRule, Snoozes};
+pub(crate) use snoozes::{SnoozedRule, Snoozes, in_all_arms};
 pub use windows::{CountedDecision, WindowEvent};
 
 /// Codes of labels in other schemes, by label.
@@ -88,6 +90,9 @@ pub struct CompiledFlow {
     pub(crate) features: FeatureSet,
     /// The `when` of the sources, by their names.
     pub(crate) source_conditions: FeatureSet,
+    pub(crate) list_names: Vec<String>,
+    /// The only part that changes. The node replaces it with each revision.
+    present_lists: RwLock<ListEdits>,
     /// The lists without a date, each with the age from which it is stale.
     pub(crate) undated_lists: Vec<(String, verdict_config::time::DurationMs)>,
     /// The lists with a date, each with the time from which it is stale.

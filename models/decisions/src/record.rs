@@ -9,7 +9,8 @@
 //! The parts are encoded separately, so that a journal can encrypt the second part under a key of
 //! its unit and erase it by destroying the key. Each part is an envelope
 //! `[magic: 4][version: u16, little endian][payload]` with the payload in bincode. A reader rejects
-//! unknown versions, envelopes that are too long, and bytes after the payload.
+//! unknown versions and envelopes that are too long. Only `LIST` with the results that people's
+//! entries of lists have changed may follow the payload.
 
 mod compact;
 mod enforcement;
@@ -45,6 +46,7 @@ pub const RECORD_VERSION: u16 = compact::COMPACT_VERSION;
 
 const OPEN_MAGIC: [u8; 4] = *b"VDRO";
 const SENSITIVE_MAGIC: [u8; 4] = *b"VDRS";
+const LISTS_MAGIC: [u8; 4] = *b"LIST";
 const HEADER_BYTES: usize = 6;
 
 /// All data that a replay needs.
@@ -120,6 +122,9 @@ pub struct OpenRecord {
     /// finds those of other records.
     #[serde(skip)]
     pub exposures: Arc<[Exposure]>,
+    /// [`DecisionRecord::list_results`], if there is no sensitive part.
+    #[serde(skip)]
+    pub lists: Vec<u8>,
 }
 
 const fn first_evaluation() -> u16 {
@@ -155,6 +160,9 @@ pub struct SensitiveRecord {
     pub input: Vec<u8>,
     /// Values of windows and features that reveal sensitive data, by their position in the open part.
     pub windows: Vec<(u32, StoredValue)>,
+    /// [`DecisionRecord::list_results`].
+    #[serde(skip)]
+    pub lists: Vec<u8>,
 }
 
 impl SensitiveRecord {
@@ -164,7 +172,8 @@ impl SensitiveRecord {
     /// Errors of the envelope.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (_, payload) = payload_of(SENSITIVE_MAGIC, 1, bytes)?;
-        decode(payload)
+        let (part, lists) = decode(payload)?;
+        Ok(Self { lists, ..part })
     }
 }
 
@@ -226,7 +235,12 @@ impl DecisionRecord {
             evaluation: open.evaluation,
             windows_partial: open.windows_partial,
         };
-        encode(Envelope { magic: OPEN_MAGIC, version: 2 }, &part, open.bytes_expected())
+        encode(
+            Envelope { magic: OPEN_MAGIC, version: 2 },
+            &part,
+            &open.lists,
+            open.bytes_expected(),
+        )
     }
 
     /// Encodes the sensitive part in its envelope, if there is one.
@@ -236,7 +250,12 @@ impl DecisionRecord {
     pub fn encode_sensitive(&self) -> Result<Option<Vec<u8>>, RecordError> {
         let part = self.sensitive.as_ref();
         part.map(|part| {
-            encode(Envelope { magic: SENSITIVE_MAGIC, version: 1 }, part, part.input.len() + 128)
+            encode(
+                Envelope { magic: SENSITIVE_MAGIC, version: 1 },
+                part,
+                &part.lists,
+                part.input.len() + 128,
+            )
         })
         .transpose()
     }
@@ -271,6 +290,14 @@ impl DecisionRecord {
         let mut hidden = self.sensitive.iter().flat_map(|part| &part.windows);
         let hidden = hidden.find(|(at, _)| *at as usize == position).map(|(_, value)| value);
         hidden.or(self.open.windows.get(position)?.as_ref()).map(Into::into)
+    }
+
+    /// Returns the results of look-ups that people's entries of lists have changed, as JSON. It is
+    /// empty if there are none.
+    #[must_use]
+    pub fn list_results(&self) -> &[u8] {
+        let sealed = self.sensitive.as_ref().filter(|part| !part.lists.is_empty());
+        sealed.map_or(&self.open.lists, |part| &part.lists).as_slice()
     }
 
     /// Returns [`OpenRecord::control_weight`].
@@ -313,13 +340,13 @@ impl OpenRecord {
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (version, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)?;
         if version == 1 {
-            return decode(payload);
+            return decode(payload).map(|(record, _)| record);
         }
         if version == compact::COMPACT_VERSION {
             return Err(RecordError::TemplateNeeded);
         }
-        let OpenV2 { record, evaluation, windows_partial } = decode(payload)?;
-        Ok(Self { evaluation, windows_partial, ..record })
+        let (OpenV2 { record, evaluation, windows_partial }, lists) = decode(payload)?;
+        Ok(Self { evaluation, windows_partial, lists, ..record })
     }
 
     /// Returns the assignments to arms. A record of an older program has at most one, of which only
@@ -389,10 +416,11 @@ struct Envelope {
 fn encode<T: Serialize>(
     envelope: Envelope,
     part: &T,
+    lists: &[u8],
     bytes_expected: usize,
 ) -> Result<Vec<u8>, RecordError> {
     let mut writer = Vec::with_capacity(HEADER_BYTES + bytes_expected);
-    encode_into(envelope, part, &mut writer)?;
+    encode_into(envelope, part, lists, &mut writer)?;
     Ok(writer)
 }
 
@@ -400,6 +428,7 @@ fn encode<T: Serialize>(
 fn encode_into<T: Serialize>(
     Envelope { magic, version }: Envelope,
     part: &T,
+    lists: &[u8],
     writer: &mut Vec<u8>,
 ) -> Result<(), RecordError> {
     writer.clear();
@@ -407,6 +436,10 @@ fn encode_into<T: Serialize>(
     writer.extend_from_slice(&version.to_le_bytes());
     bincode::serde::encode_into_std_write(part, writer, bincode::config::standard())
         .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
+    if !lists.is_empty() {
+        writer.extend_from_slice(&LISTS_MAGIC);
+        writer.extend_from_slice(lists);
+    }
     within_limit(writer.as_slice()).map(drop)
 }
 
@@ -435,12 +468,15 @@ fn payload_of(magic: [u8; 4], known: u16, bytes: &[u8]) -> Result<(u16, &[u8]), 
     Ok((found, payload))
 }
 
-fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<T, RecordError> {
+/// Returns a part, and the results of lists that follow it.
+fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<(T, Vec<u8>), RecordError> {
     let config = bincode::config::standard().with_limit::<RECORD_BYTES_MAX>();
     let (part, read) = bincode::serde::decode_from_slice(payload, config)
         .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
-    if read != payload.len() {
-        return Err(RecordError::Envelope("longer than its payload"));
+    let rest = payload.get(read..).unwrap_or_default();
+    match rest.strip_prefix(&LISTS_MAGIC) {
+        Some(lists) => Ok((part, lists.to_vec())),
+        None if rest.is_empty() => Ok((part, Vec::new())),
+        None => Err(RecordError::Envelope("longer than its payload")),
     }
-    Ok(part)
 }

@@ -44,6 +44,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelRow, ModelScores};
 use verdict_config::{Code, EvaluationVersion, TimestampMs, Value};
+use verdict_rules::lists::ListEdits;
 use verdict_rules::{Bounds, WindowRead};
 
 use crate::decision::{Decision, WriteJson};
@@ -83,6 +84,8 @@ pub struct BeginOptions<'a> {
     pub request: DecideRequest,
     /// The flags of the same revision as the flow.
     pub flags: &'a FlagSet,
+    /// People's entries of lists, of the same revision too.
+    pub lists: &'a ListEdits,
     /// The region of the node.
     pub region: Option<&'a str>,
     /// ID of the decision.

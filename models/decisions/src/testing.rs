@@ -210,6 +210,7 @@ impl TestRun<'_> {
         let options = BeginOptions {
             request,
             flags,
+            lists: &self.flow.present_lists(),
             region: None,
             id: "test".into(),
             received_at: as_of,

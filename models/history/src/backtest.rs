@@ -302,7 +302,6 @@ impl Backtest {
         let mut impact = totals.impact.report(&self.plan);
         impact.warnings.extend(notes::label_warnings(all));
         impact.warnings.extend(notes::let_in_warnings(&report.let_in));
-        impact.warnings.extend(notes::list_warnings(&self.draft));
         report.notes.extend(self.training_notes(&report));
         report.notes.extend(impact.warnings.iter().cloned());
         report.notes.extend(self.notes(&report));

@@ -13,8 +13,8 @@ use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::flags::FlagSet;
 use verdict_config::{TimestampMs, Value};
 use verdict_decisions::{
-    BeginOptions, BriefDecision, CompiledFlow, CountedDecision, DecideRequest, ModelInterface,
-    RequestRejected, Session, TestScorer, WindowEvent,
+    BeginOptions, BriefDecision, CompiledFlow, CountedDecision, DecideRequest, ListHistory,
+    ModelInterface, RequestRejected, Session, TestScorer, WindowEvent,
 };
 use verdict_rules::window::{EVER_MS, WindowMeasure};
 use verdict_rules::{Scratch, WindowRead};
@@ -46,6 +46,10 @@ pub struct PastDecision {
     pub outcome: Option<Outcome>,
     /// Each value that its label took, with the time of its arrival.
     pub labels: Vec<(LabelValue, TimestampMs)>,
+    /// The catalogue's revision, if a node made the decision.
+    pub revision: Option<u64>,
+    /// The results that people's entries of lists have changed, as its record has them.
+    pub list_results: Vec<u8>,
 }
 
 /// What a history has beside the flow's own requests. A window over anything else is unknown.
@@ -73,6 +77,7 @@ pub struct Timeline {
     pub(crate) unanswered: u64,
     flow: Arc<CompiledFlow>,
     flags: Arc<FlagSet>,
+    lists: ListHistory,
     store: WindowStore,
     /// For each window, the part of its series' names that no key changes; `None` if it is unknown.
     series: Vec<Option<u128>>,
@@ -123,6 +128,7 @@ impl Timeline {
         Self {
             unanswered: 0,
             series: flow.windows().iter().map(name).collect(),
+            lists: ListHistory::default(),
             given: Vec::new(),
             store: empty_store(),
             waiting: BTreeMap::new(),
@@ -133,6 +139,23 @@ impl Timeline {
             flow,
             flags,
         }
+    }
+
+    /// Lets each decision see the entries that people had added to lists by its time.
+    #[must_use]
+    pub fn with_lists(self, lists: ListHistory) -> Self {
+        Self { lists, ..self }
+    }
+
+    fn move_lists_to(&mut self, past: &PastDecision) {
+        match past.revision {
+            Some(revision) => self.lists.move_to_record(revision, &past.list_results),
+            None => self.lists.move_to_time(past.as_of),
+        }
+    }
+
+    fn events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
+        self.flow.window_events_with(decision, self.lists.edits())
     }
 
     /// Returns the flow.
@@ -212,7 +235,8 @@ impl Timeline {
         Ok(session)
     }
 
-    fn open_session(&self, past: &PastDecision) -> Result<Session, RequestRejected> {
+    fn open_session(&mut self, past: &PastDecision) -> Result<Session, RequestRejected> {
+        self.move_lists_to(past);
         let fields = past.input.iter().filter(|(name, _)| self.flow.schema().slot(name).is_some());
         self.flow.begin(BeginOptions {
             request: DecideRequest {
@@ -222,6 +246,7 @@ impl Timeline {
                 ..DecideRequest::default()
             },
             flags: &self.flags,
+            lists: self.lists.edits(),
             region: past.region.as_deref(),
             id: Arc::clone(&past.id),
             received_at: past.as_of,
@@ -251,7 +276,8 @@ impl Timeline {
         if self.given.len() == self.series.len() {
             return;
         }
-        let events = self.flow.window_events_of(&counted(flow, past, past.outcome));
+        self.move_lists_to(past);
+        let events = self.events_of(&counted(flow, past, past.outcome));
         self.add(&self.stored(&events), past.as_of);
         self.await_labels(flow, past, past.outcome);
     }
@@ -260,7 +286,7 @@ impl Timeline {
         for &(value, arrival) in &past.labels {
             let label =
                 CountedDecision { label: Some((value, arrival)), ..counted(flow, past, outcome) };
-            let events = self.stored(&self.flow.window_events_of(&label));
+            let events = self.stored(&self.events_of(&label));
             if !events.is_empty() {
                 self.waiting.entry(arrival).or_default().extend(events);
             }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, from_value, json};
 use verdict_config::TimestampMs;
-use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::definition::{LabelValue, ListDefinition, ListRows, Outcome, RowChange};
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelScores, ModelTask, ModelValue};
 use verdict_decisions::{
-    CompiledFlow, FlowDependencies, ModelCall, ModelInterface, RuleSetDependency, TestScorer,
+    CompiledFlow, FlowDependencies, ListEdits, ListHistory, ModelCall, ModelInterface,
+    RuleSetDependency, TestScorer,
 };
 use verdict_history::backtest::{Backtest, BacktestReport, BaseKind, Case, Compared, Disposition};
 use verdict_history::{Knowledge, PastDecision, Timeline};
@@ -129,16 +130,32 @@ fn has_note(report: &BacktestReport, text: &str) -> bool {
 }
 
 #[test]
-fn hits_of_todays_list_entries_are_a_warning() {
-    let rows = [(0, 20, GOOD), (1, 50, FRAUD), (2, 5, FRAUD)];
-    let when = "amount > 10 && listed('stolen', card)";
-    let rules = json!([{"id": "stolen", "when": when, "then": {"outcome": "decline"}}]);
+fn an_entry_counts_in_its_period_and_that_of_a_candidate_throughout() {
+    let change = |revision: u64, hour: i64| RowChange {
+        revision,
+        at: payment(hour, 0).as_of,
+        ..RowChange::default()
+    };
+    let patch = |rows: &ListRows, patch: Json, change: RowChange| {
+        rows.patched(&ListDefinition::default(), &from_value(patch).unwrap(), change).unwrap().0
+    };
+    let outcomes = |rows: &ListRows| {
+        let when = "listed('stolen', country)";
+        let rules = json!([{"id": "stolen", "when": when, "then": {"outcome": "decline"}}]);
+        let edits = ListEdits::default().with_rows([("stolen", rows)].into_iter());
+        let lists = ListHistory::new(&edits, ["stolen"].into_iter(), 2);
+        let mut timeline = timeline(rules, json!({})).with_lists(lists);
+        [0, 2, 4].map(|hour| {
+            let mut session = timeline.begin(&payment(hour, 1)).unwrap();
+            timeline.decide(&mut session, &ByAmount).outcome
+        })
+    };
 
-    let report = run(start(timeline(rules, json!({})), None, json!({})), &rows);
-    assert!(has_note(&report, "of the list stolen: 2, with 1 frauds"), "{:?}", report.notes);
-
-    let report = run(start(declining(10), None, json!({})), &rows);
-    assert!(!has_note(&report, "of the list"), "{:?}", report.notes);
+    let add = json!({"add": [{"value": "de"}]});
+    let added = patch(&ListRows::default(), add.clone(), change(1, 1));
+    let ended = patch(&added, json!({"remove": ["de"]}), change(2, 3));
+    assert_eq!(outcomes(&ended), [Outcome::Approve, Outcome::Decline, Outcome::Approve]);
+    assert_eq!(outcomes(&patch(&ended, add, change(3, 9))), [Outcome::Decline; 3]);
 }
 
 #[test]

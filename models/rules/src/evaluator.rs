@@ -9,15 +9,16 @@ mod term;
 
 use std::sync::Arc;
 
-use verdict_config::{TimestampMs, Value};
+use verdict_config::{Facts, TimestampMs, Value};
 
 use crate::arithmetic;
 use crate::bounds::Bound;
 use crate::cost;
 use crate::expression::{AtomKind, Condition, Search, Type};
 use crate::keywords::{KeywordHits, KeywordScratch};
+use crate::lists::ListView;
 use crate::resources::Resources;
-use crate::{Evaluation, FactValues, Slot, UnknownCause};
+use crate::{Evaluation, FactValues, Scratch, Slot, UnknownCause};
 
 pub(crate) use cache::EvaluationCache;
 pub(crate) use term::Operand;
@@ -203,9 +204,7 @@ impl<'a, 's> Evaluator<'a, 's> {
             AtomKind::ListedText { list, text } => {
                 let text = self.text(text)?;
                 self.charge(cost::LOOKUP + cost::text(text.len() as u64));
-                let subject = self.resources.subject(*list);
-                let list = self.resources.code_lists.get(*list as usize);
-                Ok(list.is_some_and(|(_, codes)| codes.matches(&text, subject, self.as_of)))
+                Ok(self.resources.is_listed(self.facts.fields, *list, &text, self.as_of))
             }
         }
     }
@@ -221,24 +220,28 @@ impl<'a, 's> Evaluator<'a, 's> {
             let costs = texts(value).iter().map(|text| cost::scan(text.len() as u64)).sum();
             self.charge(costs);
         }
-        self.cache.scan(scan, value, self.as_of, self.resources)
+        self.cache.scan(scan, value, self.as_of, self.resources, self.facts.fields)
     }
 
     /// Returns the text of a field (for a set, its first item) that is in a code list.
     pub(crate) fn find_listed<'v>(&mut self, list: u32, value: &'v Value) -> Option<&'v str> {
-        let (_, codes) = self.resources.code_lists.get(list as usize)?;
+        let resources = self.resources;
+        let fields = self.facts.fields;
         if let Value::Parties(parties) = value {
             // As in `name_match`, all parties cost as much as one.
             self.charge(cost::LOOKUP);
             let found = parties.iter().find(|party| {
-                party.sought_texts().iter().any(|text| codes.has_entry(text, self.as_of))
+                party.sought_texts().iter().any(|text| {
+                    resources
+                        .test_codes(fields, list, text, |codes| codes.has_entry(text, self.as_of))
+                })
             });
             return found.map(|party| party.name.as_str());
         }
 
         texts(value).iter().map(AsRef::as_ref).find(|text| {
             self.charge(cost::LOOKUP + cost::text(text.len() as u64));
-            codes.matches(text, self.resources.subject(list), self.as_of)
+            resources.is_listed(fields, list, text, self.as_of)
         })
     }
 
@@ -251,7 +254,10 @@ impl<'a, 's> Evaluator<'a, 's> {
     ) -> Option<(&'a str, Arc<[Arc<str>]>)> {
         let matcher = &self.resources.scans.get(scan as usize)?.matcher;
         items.iter().find_map(|item| {
-            let hits = matcher.scan(item, self.as_of, &mut KeywordScratch::default());
+            let mut hits = KeywordHits::default();
+            let scratch = &mut KeywordScratch::default();
+            let text = (&**item, self.as_of);
+            self.resources.scan_keywords(self.facts.fields, scan, text, scratch, &mut hits);
             hits.contains(list).then(|| (&**item, matcher.terms(&hits, list).cloned().collect()))
         })
     }
@@ -259,6 +265,26 @@ impl<'a, 's> Evaluator<'a, 's> {
     /// Returns the terms of a keyword list that a scan found.
     pub(crate) fn terms(&self, scan: u32, list: u32) -> Option<Arc<[Arc<str>]>> {
         self.cache.terms(scan, list, self.resources)
+    }
+
+    /// Makes every look-up in lists that the facts allow. An explanation also shows the conditions
+    /// that the decision skipped, so the record needs their results too.
+    fn look_up_all_lists(&mut self) {
+        let resources = self.resources;
+        let facts = self.facts;
+        let Some(view) = ListView::of(facts.fields) else { return };
+        if resources.list_values.keys().all(|list| view.edited(list).is_none()) {
+            return;
+        }
+
+        for atom in &resources.list_atoms {
+            let _ = self.atom(*atom);
+        }
+        for screen in resources.screens() {
+            for query in screen.queries(|slot| facts.get(slot)).unwrap_or_default() {
+                view.names(&screen, &query, self.as_of, self.cache.name_scratch());
+            }
+        }
     }
 
     /// Returns the cached evidence of an atom, as [`EvaluationCache::evidence`] does.
@@ -300,6 +326,26 @@ impl<'a, 's> Evaluator<'a, 's> {
             _ if convert(of, value).is_none() => Some(UnknownCause::WrongType(slot)),
             _ => None,
         }
+    }
+}
+
+impl Resources {
+    /// Runs [`Evaluator::look_up_all_lists`] over the fields alone.
+    pub(crate) fn look_up_all_lists(
+        &self,
+        fields: &Facts,
+        as_of: TimestampMs,
+        scratch: &mut Scratch,
+    ) {
+        let facts = FactValues {
+            fields,
+            derived: &[],
+            windows: &[],
+            bounds: None,
+            derived_from: self.derived_from,
+            windows_from: self.windows_from,
+        };
+        Evaluator::new(self, facts, as_of, &mut scratch.cache).look_up_all_lists();
     }
 }
 

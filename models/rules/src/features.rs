@@ -125,6 +125,11 @@ impl FeatureSet {
         read.chain([feature]).any(|feature| !feature.resources.name_calls.is_empty())
     }
 
+    /// Returns the ways in which the features read lists.
+    pub fn list_readers(&self) -> impl Iterator<Item = crate::lists::ListReader<'_>> {
+        self.features.iter().flat_map(|feature| feature.resources.list_readers())
+    }
+
     /// Returns the list and the field of each call of `listed`.
     pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
         self.features.iter().flat_map(|feature| feature.resources.listed_fields())

@@ -208,11 +208,9 @@ impl Dimension {
             let as_of = evaluator.as_of;
             evaluator
                 .charge(codes.lists.len() as u64 * (cost::LOOKUP + cost::text(text.len() as u64)));
-            let hits = codes.lists.iter().copied().filter(|list| {
-                let subject = resources.subject(*list);
-                let list = resources.code_lists.get(*list as usize);
-                list.is_some_and(|(_, codes)| codes.matches(text, subject, as_of))
-            });
+            let fields = evaluator.facts.fields;
+            let lists = codes.lists.iter().copied();
+            let hits = lists.filter(|list| resources.is_listed(fields, *list, text, as_of));
             codes.keys.apply_positions(hits, alive, lacking);
         }
         if let Some(keywords) = &self.keywords

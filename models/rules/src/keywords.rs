@@ -96,12 +96,14 @@ pub struct KeywordScratch {
 }
 
 /// The result of a scan. It owns its data, so that it can outlive the scratch, and contains no
-/// text.
+/// part of the scanned text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeywordHits {
     lists: SmallVec<[u64; 4]>,
     /// List and term, in the order of the text.
     terms: SmallVec<[(u32, u32); 8]>,
+    /// The same for the lists in which people's entries have changed the result.
+    edited_terms: Vec<(u32, Arc<str>)>,
 }
 
 impl KeywordMatcher {
@@ -176,6 +178,7 @@ impl KeywordMatcher {
     ) {
         hits.lists.clear();
         hits.terms.clear();
+        hits.edited_terms.clear();
         let KeywordScratch { normalised, word_bits, places, .. } = scratch;
         places.begin();
         normalise_for(text, self.evaluation, normalised);
@@ -245,7 +248,9 @@ impl KeywordMatcher {
         list: u32,
     ) -> impl Iterator<Item = &'m Arc<str>> {
         let of_list = hits.terms.iter().filter(move |(of, _)| *of == list);
-        of_list.filter_map(|(_, term)| self.terms.get(*term as usize))
+        let own = of_list.filter_map(|(_, term)| self.terms.get(*term as usize));
+        let edited = hits.edited_terms.iter().filter(move |(of, _)| *of == list);
+        own.chain(edited.map(|(_, term)| term)).take(TERMS_MAX)
     }
 
     /// Returns the number of different normalised entries.
@@ -285,7 +290,18 @@ impl KeywordHits {
     /// Checks whether the scan found nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.terms.is_empty()
+        self.terms.is_empty() && self.edited_terms.is_empty()
+    }
+
+    /// Replaces the terms that the matcher has found for a list.
+    pub(crate) fn replace(&mut self, list: u32, terms: &[String]) {
+        let word = list as usize / 64;
+        self.lists.resize(self.lists.len().max(word + 1), 0);
+        self.lists[word] &= !(1 << (list % 64));
+        self.lists[word] |= u64::from(!terms.is_empty()) << (list % 64);
+
+        self.terms.retain(|(of, _)| *of != list);
+        self.edited_terms.extend(terms.iter().map(|term| (list, Arc::from(term.as_str()))));
     }
 
     /// Adds the hits of another text.
@@ -298,6 +314,11 @@ impl KeywordHits {
             let of_list = self.terms.iter().filter(|(list, _)| *list == term.0).count();
             if of_list < TERMS_MAX && !self.terms.contains(term) {
                 self.terms.push(*term);
+            }
+        }
+        for term in &other.edited_terms {
+            if !self.edited_terms.contains(term) {
+                self.edited_terms.push(term.clone());
             }
         }
     }

@@ -11,9 +11,14 @@
 //! Keyword lists find texts inside other texts, and name lists find names with several spellings;
 //! both have their own matchers.
 
+mod edited_names;
+mod edits;
+mod history;
 mod matching;
 mod passages;
+mod readers;
 mod table;
+mod view;
 mod vocabulary;
 
 use std::borrow::Cow;
@@ -28,7 +33,12 @@ use verdict_config::matching::{Patterns, Subject};
 use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
+pub use self::edited_names::{NameResult, with_entries};
+pub use self::edits::ListEdits;
+pub use self::history::ListHistory;
+pub use self::readers::ListReader;
 use self::table::Table;
+pub use self::view::ListView;
 pub(crate) use self::vocabulary::Vocabulary;
 use crate::folding::{fold_code, has_single_spaces, single_spaces};
 

@@ -23,6 +23,9 @@
 //!
 //! [`EvaluationVersion::V1`] keeps the matcher of the previous version unchanged (`names/v1.rs`).
 
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
 use verdict_config::definition::ListDefinition;
 use verdict_config::party::{Party, PartyType};
 use verdict_config::{EvaluationVersion, Faults, TimestampMs};
@@ -126,7 +129,7 @@ pub struct NameScore {
 }
 
 /// Reason why a name cannot be compared with every entry of a list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum NameGap {
     /// The name has no letter and no digit.
     Empty,
@@ -165,7 +168,7 @@ impl NameGap {
 }
 
 /// The best entry for a query.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NameMatch {
     /// Position of the entry in the definition.
     pub entry: u32,
@@ -182,10 +185,10 @@ pub struct NameMatch {
 }
 
 /// One step of a score.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NamePart {
     /// Subject of the step: `words`, then `alias`, `rarity`, `country`, `identifier`.
-    pub kind: &'static str,
+    pub kind: Cow<'static, str>,
     /// Description for people.
     pub detail: String,
     /// The score after this step.
@@ -199,6 +202,11 @@ pub struct NameFinding {
     pub entry: u32,
     /// What is wrong and what to write instead, in a sentence.
     pub message: String,
+}
+
+/// Returns whether a name is in a script that is only read, and not folded to Latin letters.
+pub(crate) fn is_only_read(name: &str) -> bool {
+    refinement::refine(name, EvaluationVersion::CURRENT).read.is_some()
 }
 
 impl NameList {

@@ -8,7 +8,7 @@ use verdict_config::matching::Subject;
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX};
 use verdict_config::{Fault, Faults, Field, FieldType};
 
-use crate::expression::{Atom, NameCall, Type};
+use crate::expression::{Atom, AtomKind, NameCall, Type};
 use crate::keywords::KeywordMatcher;
 use crate::lists::{CodeList, Vocabulary};
 use crate::names::NameList;
@@ -41,8 +41,6 @@ pub(crate) struct Scan {
 /// Everything that atoms refer to by position.
 #[derive(Debug, Default)]
 pub(crate) struct Resources {
-    /// The written form of each list of names.
-    pub(crate) name_definitions: Vec<Arc<ListDefinition>>,
     /// The slot with the keys of dismissed hits.
     pub(crate) dismissed: Option<u32>,
     pub(crate) slots: Vec<SlotInfo>,
@@ -50,6 +48,10 @@ pub(crate) struct Resources {
     pub(crate) windows_from: Slot,
     pub(crate) windows: Vec<WindowRead>,
     pub(crate) atoms: Vec<Atom>,
+    /// The atoms that look up a text in a list.
+    pub(crate) list_atoms: Vec<u32>,
+    /// The value of each list that is read. People's removals refer to it.
+    pub(crate) list_values: BTreeMap<Arc<str>, Arc<ListDefinition>>,
     pub(crate) keyword_lists: Vec<Arc<str>>,
     pub(crate) scans: Vec<Scan>,
     pub(crate) code_lists: Vec<(Arc<str>, Arc<CodeList>)>,
@@ -70,7 +72,7 @@ impl Resources {
     /// Returns the list and the field of each call of `listed`.
     pub(crate) fn listed_fields(&self) -> impl Iterator<Item = (&str, Slot)> {
         self.atoms.iter().filter_map(|atom| {
-            let crate::expression::AtomKind::Listed { list, field } = &atom.kind else {
+            let AtomKind::Listed { list, field } = &atom.kind else {
                 return None;
             };
             Some((&*self.code_lists.get(*list as usize)?.0, *field))
@@ -152,7 +154,14 @@ impl<'e> ResourcesBuilder<'e> {
             return *known;
         }
         let id = position(self.built.atoms.len());
-        self.built.atoms.push(make());
+        let atom = make();
+        if matches!(
+            atom.kind,
+            AtomKind::Listed { .. } | AtomKind::ListedText { .. } | AtomKind::Keywords { .. }
+        ) {
+            self.built.list_atoms.push(id);
+        }
+        self.built.atoms.push(atom);
         self.atoms.insert(text, id);
         id
     }
@@ -245,7 +254,6 @@ impl<'e> ResourcesBuilder<'e> {
         let built = NameList::build_for(definition, self.environment.limits.evaluation);
         let built = self.collect_faults(built, "lists", name);
         let id = built.map(|list| {
-            self.built.name_definitions.push(Arc::clone(definition));
             self.built.name_lists.push((name.into(), list));
             position(self.built.name_lists.len() - 1)
         });
@@ -308,6 +316,16 @@ impl<'e> ResourcesBuilder<'e> {
                 })),
             }
         }
+
+        let built = &mut self.built;
+        let codes = built.code_lists.iter().map(|(name, _)| name);
+        let words = built.vocabularies.iter().map(|(name, _)| name);
+        let names = built.name_lists.iter().map(|(name, _)| name);
+        for name in codes.chain(words).chain(names).chain(&built.keyword_lists) {
+            let value = self.environment.lists.get(&**name);
+            built.list_values.extend(value.map(|value| (Arc::clone(name), Arc::clone(value))));
+        }
+
         // A list that is used on several fields reports its faults once.
         let mut seen = std::collections::HashSet::new();
         self.faults.retain(|fault| seen.insert((fault.path.clone(), fault.message.clone())));

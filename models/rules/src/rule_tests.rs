@@ -9,6 +9,7 @@ use verdict_config::definition::{Expectation, Outcome, RuleSetDefinition, RuleTe
 use verdict_config::schema::{Field, read_value};
 use verdict_config::{Code, Facts, Fault, Faults, TimestampMs, Value};
 
+use crate::lists::ListEdits;
 use crate::syntax::{NodeKind, parse_expression_within};
 use crate::{
     CompiledRuleSet, Evaluation, EvaluationInput, Evidence, FactRead, FeatureSet, Hit, HitEffect,
@@ -103,7 +104,7 @@ impl CompiledRuleSet {
     /// any rule hits it.
     #[must_use]
     pub fn run_tests(&self, definition: &RuleSetDefinition) -> TestReport {
-        self.run_tests_with(definition, &FeatureSet::default())
+        self.run_tests_with(definition, &FeatureSet::default(), &ListEdits::default())
     }
 
     /// Runs the tests of a set whose flow has features. Those that a test does not give are computed.
@@ -112,6 +113,7 @@ impl CompiledRuleSet {
         &self,
         definition: &RuleSetDefinition,
         features: &FeatureSet,
+        lists: &ListEdits,
     ) -> TestReport {
         let mut report = TestReport { rules: self.rules().len(), ..TestReport::default() };
         let mut scratch = Scratch::new();
@@ -120,7 +122,7 @@ impl CompiledRuleSet {
             let number = crate::resources::position(at);
             for (test_at, test) in rule.tests.iter().enumerate() {
                 let mut read = None;
-                let failures = match self.test_input(test, features) {
+                let failures = match self.test_input(test, features, lists) {
                     Ok(input) => {
                         let evaluation = self.run_test(test, &input, &mut scratch);
                         for found in evaluation.hits.iter().filter(|found| !found.as_unknown) {
@@ -185,13 +187,19 @@ impl CompiledRuleSet {
         evaluation
     }
 
-    fn test_input(&self, test: &RuleTest, features: &FeatureSet) -> Result<TestInput, Vec<String>> {
+    fn test_input(
+        &self,
+        test: &RuleTest,
+        features: &FeatureSet,
+        lists: &ListEdits,
+    ) -> Result<TestInput, Vec<String>> {
         let mut failures = Vec::new();
         let mut input = TestInput {
-            facts: Facts { slots: vec![None; self.schema.fields().len()] },
+            facts: Facts::new(vec![None; self.schema.fields().len()]),
             derived: vec![None; self.derived.len()],
             windows: vec![None; self.windows().len()],
         };
+        lists.attach_to(&mut input.facts);
         for (name, json) in &test.given {
             let slot = self.schema.slot(name);
             match slot.and_then(|slot| Some((slot, self.schema.field(slot)?.1))) {

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use verdict_config::definition::{ListDefinition, ListEntry};
-use verdict_config::{TimestampMs, Value};
+use verdict_config::{Facts, TimestampMs, Value};
 
 use crate::Slot;
 use crate::expression::{AtomKind, Constant, NameCall, Term};
+use crate::lists::{ListView, NameResult, with_entries};
 use crate::names::{MATCH_FROM, NameList, NameQuery, NameScratch};
 pub use crate::party_hit::PartyHit;
 use crate::resources::Resources;
@@ -26,9 +27,33 @@ pub struct Screen<'r> {
     pub(crate) call: &'r NameCall,
     position: u32,
     resources: &'r Resources,
+    view: Option<&'r ListView>,
 }
 
 impl<'r> Screen<'r> {
+    /// Returns the call with the entries of people that some facts see.
+    #[must_use]
+    pub fn with_lists_of(self, facts: &'r Facts) -> Self {
+        Self { view: ListView::of(facts), ..self }
+    }
+
+    /// Returns the result for a name, if people's entries change it.
+    pub fn edited(
+        &self,
+        query: &NameQuery<'_>,
+        as_of: TimestampMs,
+        scratch: &mut NameScratch,
+    ) -> Option<Arc<NameResult>> {
+        self.view?.names(self, query, as_of, scratch)
+    }
+
+    /// Returns the names that people have added to the list, if the call sees any.
+    #[must_use]
+    pub fn added_names(&self) -> Option<&'r NameList> {
+        let names = self.view?.edited(self.list)?.names().names.as_ref();
+        names.filter(|names| !names.is_empty())
+    }
+
     /// Returns the slots of the names, and of their country and identifier.
     #[must_use]
     pub const fn slots(&self) -> (Slot, [Option<Slot>; 2]) {
@@ -85,10 +110,14 @@ impl<'r> Screen<'r> {
     ) -> Vec<PartyHit> {
         let (from, mut hits) = (self.threshold(), Vec::new());
         for (party, query) in (0..).zip(queries) {
-            for found in self.names.search(query, (from, as_of), scratch).1 {
-                let Some(entry) = self.definition.entries.get(found.entry as usize) else {
-                    continue;
-                };
+            let similar = match self.edited(query, as_of, scratch) {
+                Some(result) => result.similar.clone(),
+                None => with_entries(
+                    self.definition,
+                    self.names.search(query, (from, as_of), scratch).1,
+                ),
+            };
+            for (entry, found) in similar.into_iter().filter(|(_, found)| found.score >= from) {
                 hits.push(PartyHit { party, name: query.name.to_owned(), entry, found });
             }
         }
@@ -105,12 +134,24 @@ impl<'r> Screen<'r> {
     ) -> Vec<PartyHit> {
         let mut hits = Vec::new();
         for (party, query) in (0..).zip(queries) {
-            let (best, similar) = self.names.search(query, (self.threshold(), as_of), scratch);
-            let Some(gap) = best.gap else { continue };
+            let edited = self.edited(query, as_of, scratch);
+            let gap = match &edited {
+                Some(result) => result.gap,
+                None => self.names.score(query, as_of, scratch).gap,
+            };
+            let Some(gap) = gap else { continue };
 
-            for found in self.names.uncompared(query, gap, as_of) {
-                let entry = self.definition.entries.get(found.entry as usize);
-                if similar.iter().any(|known| entry.is_none() || known.key == found.key) {
+            let uncompared = match edited {
+                Some(result) => result.uncompared.clone(),
+                None => {
+                    let matches = self.names.uncompared(query, gap, as_of).into_iter();
+                    let entries = &self.definition.entries;
+                    matches.map(|found| (entries.get(found.entry as usize), found)).collect()
+                }
+            };
+            let similar = self.hits(std::slice::from_ref(query), as_of, scratch);
+            for (entry, found) in uncompared {
+                if similar.iter().any(|known| entry.is_none() || known.found.key == found.key) {
                     continue;
                 }
                 let entry = entry.unwrap_or_else(|| ListEntry {
@@ -130,8 +171,8 @@ impl Resources {
     pub(crate) fn screen(&self, position: u32) -> Option<Screen<'_>> {
         let call = self.name_calls.get(position as usize)?;
         let (list, names) = self.name_lists.get(call.list as usize)?;
-        let definition = self.name_definitions.get(call.list as usize)?;
-        Some(Screen { list, definition, names, call, position, resources: self })
+        let definition = self.list_values.get(list)?;
+        Some(Screen { list, definition, names, call, position, resources: self, view: None })
     }
 
     pub(crate) fn screens(&self) -> impl Iterator<Item = Screen<'_>> {

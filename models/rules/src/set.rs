@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_config::Schema;
+use verdict_config::{Facts, Schema, TimestampMs};
 
 use crate::evaluation::EffectSource;
 use crate::expression::{Atom, AtomKind, Constant, Constants, Relation, Term};
@@ -11,7 +11,7 @@ use crate::resources::Resources;
 use crate::rule_body::RuleBody;
 use crate::{
     DerivedFacts, Evaluation, EvaluationInput, FactValues, Finding, Hit, HitEffect, Phase,
-    RuleInfo, RuleLimits, Slot, WindowRead,
+    RuleInfo, RuleLimits, Scratch, Slot, WindowRead,
 };
 
 /// A compiled rule set: immutable, shared by any number of threads.
@@ -35,6 +35,16 @@ impl CompiledRuleSet {
     /// Returns the set's calls of `name_match`.
     pub fn screens(&self) -> impl Iterator<Item = crate::screens::Screen<'_>> {
         self.resources.screens()
+    }
+
+    /// Returns the ways in which the set reads lists.
+    pub fn list_readers(&self) -> impl Iterator<Item = crate::lists::ListReader<'_>> {
+        self.resources.list_readers()
+    }
+
+    /// Makes every look-up in lists that the fields allow, so that a record has its result.
+    pub fn look_up_all_lists(&self, fields: &Facts, as_of: TimestampMs, scratch: &mut Scratch) {
+        self.resources.look_up_all_lists(fields, as_of, scratch);
     }
 
     /// Returns the list and the field of each call of `listed`.

@@ -196,7 +196,7 @@ impl WindowCounter {
             let json = input.get(name).filter(|json| !json.is_null())?;
             read_value_as(field, json, Decimals::Rounded).ok()
         };
-        Facts { slots: (0..).zip(self.schema.fields()).map(read).collect() }
+        Facts::new((0..).zip(self.schema.fields()).map(read).collect())
     }
 
     /// Returns the key and the value of the event that a decision or its label adds. There is none

@@ -462,6 +462,7 @@ impl History {
             input,
             outcome: record.and_then(Record::shadow_outcome).or(outcome),
             labels: labelled.arrivals,
+            ..PastDecision::default()
         });
         Ok(())
     }

@@ -158,7 +158,8 @@ impl Compiler<'_> {
             self.report.findings.extend(findings.into_iter().map(|finding| set.adopt(finding)));
 
             if self.options.check && set.is_running {
-                let tests = compiled.run_tests_with(&set.part.definition, flow.features());
+                let tests =
+                    compiled.run_tests_with(&set.part.definition, flow.features(), &self.lists);
                 self.arm_faults(inputs, &set.key, tests.faults());
             }
         }

@@ -111,6 +111,7 @@ impl Compiler<'_> {
             }
             match CompiledFlow::compile(definition, &self.dependencies(&inputs, &flags)) {
                 Ok(flow) => {
+                    flow.set_present_lists(&self.lists);
                     let mut sources = self.sources_of(&name, &inputs);
                     sources.extend(self.window_sources(&flow, &inputs.windows));
                     let served = Arc::new(ServedFlow::new(flow, key, rule_set_keys, sources));
@@ -363,15 +364,21 @@ impl Compiler<'_> {
         if !self.options.check {
             return;
         }
-        let tests = served.tests.get_or_init(|| {
+        let run_all = || -> Arc<[RuleSetTests]> {
             let run = |set: &Arc<CompiledRuleSet>| {
                 let name: &str = set.name();
                 let part = inputs.rule_sets.get(name)?;
-                let report = set.run_tests_with(&part.definition, served.flow.features());
+                let report =
+                    set.run_tests_with(&part.definition, served.flow.features(), &self.lists);
                 Some(RuleSetTests { rule_set: name.to_owned(), report })
             };
             sets.iter().copied().filter_map(run).collect()
-        });
+        };
+        // People's entries change while the flow stays.
+        let tests = match served.flow.list_names().any(|list| self.lists.rows(list).is_some()) {
+            true => run_all(),
+            false => Arc::clone(served.tests.get_or_init(run_all)),
+        };
         self.report.tests.extend(tests.iter().cloned());
     }
 

@@ -84,7 +84,7 @@ impl Compiler<'_> {
                     let finding = ObjectFinding::new(id.clone(), "unused", String::new(), message);
                     self.report.findings.push(finding);
                 }
-                let report = set.run_tests_with(definition, &features);
+                let report = set.run_tests_with(definition, &features, &self.lists);
                 let rule_set = definition.rule_set.clone();
                 self.report.tests.push(RuleSetTests { rule_set, report });
             }

@@ -407,6 +407,8 @@ impl<'a> Compiler<'a> {
             counting: Vec::new(),
             features: self.features,
             source_conditions: self.source_conditions,
+            list_names: self.dependencies.lists.keys().cloned().collect(),
+            present_lists: Default::default(),
             undated_lists: Vec::new(),
             stale_lists: Vec::new(),
             columns: self.columns,

@@ -8,10 +8,12 @@ use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{DISMISSED_FIELD, read_value};
 use verdict_config::time::DurationMs;
 use verdict_config::{EvaluationVersion, Facts, Field, FieldType, NormalForm, TimestampMs};
-use verdict_rules::names::{NameList, NameScratch};
+use verdict_rules::lists::ListView;
+use verdict_rules::names::{NameList, NameScore, NameScratch};
 use verdict_rules::screens::{PartyHit, Screen};
 
 use super::CompiledFlow;
+use crate::record::DecisionRecord;
 
 /// A hit, with the field and the list of its call.
 #[derive(Debug, Clone)]
@@ -35,6 +37,16 @@ pub enum Glance {
     Unclear,
     /// A name resembles an entry.
     Hit,
+}
+
+impl Glance {
+    fn of(best: NameScore, screen: &Screen<'_>) -> Self {
+        match best.gap {
+            _ if best.score >= screen.threshold() => Self::Hit,
+            Some(_) => Self::Unclear,
+            None => Self::Clear,
+        }
+    }
 }
 
 /// The entries that are new or different, for each call of a flow.
@@ -160,7 +172,7 @@ impl CompiledFlow {
 
     /// Reads the screened fields of a record of any version, whose limits may have been wider.
     fn screened_facts(&self, input: &Map<String, Json>) -> Facts {
-        let mut facts = Facts { slots: vec![None; self.schema.fields().len()] };
+        let mut facts = Facts::new(vec![None; self.schema.fields().len()]);
         let slots = self.screens().map(|it| it.slots()).flat_map(|(a, [b, c])| [Some(a), b, c]);
         for slot in slots.chain([self.schema.slot(DISMISSED_FIELD)]).flatten() {
             let Some((name, field)) = self.schema.field(slot) else { continue };
@@ -171,7 +183,14 @@ impl CompiledFlow {
         facts
     }
 
-    /// Compares an input with the changed entries, or else with all.
+    /// Reads those fields for a look-up with people's present entries.
+    fn present_facts(&self, input: &Map<String, Json>) -> Facts {
+        let mut facts = self.screened_facts(input);
+        self.present_lists().attach_to(&mut facts);
+        facts
+    }
+
+    /// Compares an input with the changed entries, or else with all. People's entries always count.
     pub fn glance(
         &self,
         input: &Map<String, Json>,
@@ -179,57 +198,78 @@ impl CompiledFlow {
         as_of: TimestampMs,
         scratch: &mut NameScratch,
     ) -> Glance {
-        let (facts, mut found) = (self.screened_facts(input), None);
+        let facts = self.present_facts(input);
+        let mut found = None;
         for (position, screen) in self.screens().enumerate() {
             let names = changed.and_then(|changed| changed.0.get(position)).unwrap_or(screen.names);
+            let screen = screen.with_lists_of(&facts);
             for query in screen.queries(|slot| facts.get(slot)).unwrap_or_default() {
-                let best = (!names.is_empty()).then(|| names.score(&query, as_of, scratch));
-                found = found.max(Some(match best {
-                    Some(best) if best.score >= screen.threshold() => Glance::Hit,
-                    Some(best) if best.gap.is_some() => Glance::Unclear,
-                    _ => Glance::Clear,
-                }));
+                let mut glance = Glance::Clear;
+                for names in screen.added_names().into_iter().chain([names]) {
+                    if !names.is_empty() {
+                        glance =
+                            glance.max(Glance::of(names.score(&query, as_of, scratch), &screen));
+                    }
+                }
+
+                // People may have removed the entry, or have closed the gap.
+                if glance != Glance::Clear
+                    && let Some(result) = screen.edited(&query, as_of, scratch)
+                {
+                    glance = glance.min(Glance::of(result.score(), &screen));
+                }
+                found = found.max(Some(glance));
             }
         }
         found.unwrap_or(Glance::Nameless)
     }
 
-    /// Returns the hits of an input that are not dismissed in it.
-    pub fn hits(
-        &self,
-        input: &Map<String, Json>,
-        as_of: TimestampMs,
-        scratch: &mut NameScratch,
-    ) -> Vec<FlowHit<'_>> {
-        let (facts, mut all) = (self.screened_facts(input), Vec::<FlowHit<'_>>::new());
-        for screen in self.screens() {
-            let Some((field, _)) = self.schema.field(screen.slots().0) else { continue };
-            let queries = screen.queries(|slot| facts.get(slot)).unwrap_or_default();
-            for hit in screen.hits(&queries, as_of, scratch) {
-                if !all.iter().any(|known| known.field == field && known.hit == hit) {
-                    all.push(FlowHit { field, list: screen.list, hit });
-                }
-            }
-        }
-        all
-    }
-
-    /// Returns the same hits, and those of names that cannot be compared if a rule acts on that.
+    /// Returns the hits of an input that are not dismissed in it, with people's present entries. Names
+    /// that cannot be compared have hits too, if a rule acts on that.
     pub fn hits_and_gaps(
         &self,
         input: &Map<String, Json>,
         as_of: TimestampMs,
         scratch: &mut NameScratch,
     ) -> Vec<FlowHit<'_>> {
-        let mut all = self.hits(input, as_of, scratch);
+        self.find_hits(&self.present_facts(input), as_of, scratch)
+    }
 
-        let facts = self.screened_facts(input);
-        for screen in self.screens().filter(|screen| self.acts_on_gaps(screen.slots().0)) {
+    /// Returns the same hits as a decision of this flow had them. `input` is that of the record.
+    #[must_use]
+    pub fn recorded_hits(
+        &self,
+        record: &DecisionRecord,
+        input: &Map<String, Json>,
+    ) -> Vec<FlowHit<'_>> {
+        let mut facts = self.screened_facts(input);
+        // Without the results, the hits of people's entries count as new.
+        drop(ListView::restore(record.list_results(), &mut facts));
+        self.find_hits(&facts, record.open.as_of, &mut NameScratch::default())
+    }
+
+    fn find_hits(
+        &self,
+        facts: &Facts,
+        as_of: TimestampMs,
+        scratch: &mut NameScratch,
+    ) -> Vec<FlowHit<'_>> {
+        let similar = self.screens().map(|screen| (screen, false));
+        let acting = self.screens().filter(|screen| self.acts_on_gaps(screen.slots().0));
+
+        let mut all = Vec::<FlowHit<'_>>::new();
+        for (screen, wants_gaps) in similar.chain(acting.map(|screen| (screen, true))) {
             let Some((field, _)) = self.schema.field(screen.slots().0) else { continue };
+            let list: &str = screen.list;
+            let screen = screen.with_lists_of(facts);
             let queries = screen.queries(|slot| facts.get(slot)).unwrap_or_default();
-            for hit in screen.gaps(&queries, as_of, scratch) {
+            let hits = match wants_gaps {
+                true => screen.gaps(&queries, as_of, scratch),
+                false => screen.hits(&queries, as_of, scratch),
+            };
+            for hit in hits {
                 if !all.iter().any(|known| known.field == field && known.hit == hit) {
-                    all.push(FlowHit { field, list: screen.list, hit });
+                    all.push(FlowHit { field, list, hit });
                 }
             }
         }

@@ -4,7 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::hash_unit;
+use verdict_config::definition::{Category, hash_unit};
+
+use super::FlowSet;
+
+/// Returns the positions of a snoozed rule, and of the rules with its id in the other sets of its
+/// place. A snooze must not end because its unit enters an experiment.
+pub(crate) fn in_all_arms(sets: &[FlowSet], set: usize, rule: u32) -> Vec<(u32, u32)> {
+    let Some(named) = sets.get(set) else { return Vec::new() };
+    let id = named.compiled.rules().get(rule as usize).map(|rule| &rule.id);
+    let in_place = (0u32..).zip(sets).filter(|(_, other)| other.place == named.place);
+    let rules = in_place.filter_map(|(set, other)| {
+        let mut rules = (0u32..).zip(other.compiled.rules());
+        let (rule, info) = rules.find(|(_, info)| Some(&info.id) == id)?;
+        (info.category != Some(Category::Sanctions)).then_some((set, rule))
+    });
+    rules.collect()
+}
 
 /// A rule that is snoozed for a unit.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue, Outcome};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Facts, TimestampMs, Value};
+use verdict_rules::lists::ListEdits;
 use verdict_rules::{DecisionFacts, Scratch, WindowCounter, WindowFunction, WindowRead};
 
 use super::CompiledFlow;
@@ -165,20 +166,31 @@ impl CompiledFlow {
         let outcome = Some(open.counted_outcome());
         let decision =
             CountedDecision { flow, input: &input, as_of: open.counted_at(), outcome, label };
-        self.counted_events(&decision, decided_by)
+        self.counted_events(&decision, decided_by, &self.present_lists())
     }
 
     /// Returns the events that a decision, or one of its labels, adds to this flow's windows.
     /// Several windows may share a series, which must count the decision once.
     #[must_use]
     pub fn window_events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
-        self.counted_events(decision, None)
+        self.window_events_with(decision, &self.present_lists())
+    }
+
+    /// Returns [`Self::window_events_of`] with people's entries of another moment.
+    #[must_use]
+    pub fn window_events_with(
+        &self,
+        decision: &CountedDecision<'_>,
+        lists: &ListEdits,
+    ) -> Vec<WindowEvent> {
+        self.counted_events(decision, None, lists)
     }
 
     fn counted_events(
         &self,
         decision: &CountedDecision<'_>,
         decided_by: Option<&FlowDefinition>,
+        lists: &ListEdits,
     ) -> Vec<WindowEvent> {
         let CountedDecision { flow, input, as_of, outcome, label } = *decision;
         if label.is_none() && input.contains_key(verdict_config::schema::CAUSE_FIELD) {
@@ -190,14 +202,9 @@ impl CompiledFlow {
         let mut events: Vec<WindowEvent> = counters
             .filter(|counter| counter.read().counts_labels() == label.is_some())
             .filter_map(|counter| {
-                named_event(
-                    counter,
-                    &counter.read_facts(input),
-                    known,
-                    at,
-                    decided_by,
-                    &mut scratch,
-                )
+                let mut facts = counter.read_facts(input);
+                lists.attach_to(&mut facts);
+                named_event(counter, &facts, known, at, decided_by, &mut scratch)
             })
             .collect();
         if flow == &*self.name && label.is_none() {

@@ -82,7 +82,7 @@ impl OpenRecord {
         let envelope = Envelope { magic: OPEN_MAGIC, version: COMPACT_VERSION };
 
         PLAIN.with_borrow_mut(|plain| {
-            let encoded = encode_into(envelope, &payload, plain).and_then(|()| {
+            let encoded = encode_into(envelope, &payload, &self.lists, plain).and_then(|()| {
                 let (header, payload) = plain.split_at(HEADER_BYTES);
                 let mut bytes = template.begin_record(header, payload, payload.len() / 2);
                 template.dictionary.compress(payload, &mut bytes);
@@ -110,8 +110,9 @@ impl OpenRecord {
     /// Errors of the envelope, or [`RecordError::TemplateNeeded`] for another template.
     pub fn decode_compact(bytes: &[u8], template: &RecordTemplate) -> Result<Self, RecordError> {
         let payload = decompress(bytes, template)?;
-        let CompactPayload { record, evaluation, windows_partial, exposures } = decode(&payload)?;
-        let mut record = Self { evaluation, windows_partial, exposures, ..record };
+        let (part, lists) = decode(&payload)?;
+        let CompactPayload { record, evaluation, windows_partial, exposures } = part;
+        let mut record = Self { evaluation, windows_partial, exposures, lists, ..record };
         if record.experiment.is_some() {
             record.exposures = record.exposures();
         }

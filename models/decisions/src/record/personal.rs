@@ -212,6 +212,7 @@ impl DecisionRecord {
         let part = self.sensitive.get_or_insert_default();
         part.unit = part.unit.take().or(unit);
         part.windows.extend(windows);
+        part.lists.append(&mut self.open.lists);
         if !sealed.is_empty() {
             let mut fields = read_fields(&part.input);
             fields.extend(sealed);
@@ -263,6 +264,8 @@ impl OpenRecord {
         if !hidden.is_empty() {
             self.input = object_bytes(&open);
         }
+
+        self.lists.clear();
 
         let computed = Computed::Texts;
         for value in &mut self.windows {

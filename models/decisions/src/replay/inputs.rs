@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_rules::RuleMask;
+use verdict_rules::lists::ListView;
 
 use super::ReplayError;
 use crate::decision::Detail;
@@ -45,7 +46,9 @@ impl DecisionInputs {
             return Err(ReplayError::UnitErased);
         }
         let input = record.input().map_err(|error| ReplayError::Corrupted(error.to_string()))?;
-        let facts = flow.schema.read_recorded(&input).map_err(ReplayError::Input)?;
+        let mut facts = flow.schema.read_recorded(&input).map_err(ReplayError::Input)?;
+        ListView::restore(record.list_results(), &mut facts)
+            .map_err(|error| ReplayError::Corrupted(error.to_string()))?;
         let flags = flow.flags.iter().map(|key| ResolvedFlag::from_record(record, key));
         let flags = flags.collect::<Result<Vec<ResolvedFlag>, ReplayError>>()?;
         let (input_open, input_sensitive) = flow.split_input(&input);

@@ -152,7 +152,7 @@ impl SlotReader {
         cursor: &mut Cursor<'_>,
         by_name: &mut Option<Map<String, Json>>,
     ) -> Option<TypedInput> {
-        let mut facts = Facts { slots: self.slots.iter().map(|_| None).collect() };
+        let mut facts = Facts::new(self.slots.iter().map(|_| None).collect());
         let mut given: Vec<Given<'_>> = self.slots.iter().map(|_| Given::Nothing).collect();
         let mut has_sensitive = false;
         cursor.read_object(|cursor, name| {

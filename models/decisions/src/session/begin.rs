@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use smallvec::SmallVec;
-use verdict_config::definition::LevelThresholds;
+use verdict_config::definition::{LevelThresholds, SNOOZE_LIST_PREFIX};
 use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, EvaluationVersion, Facts, FieldType, TimestampMs, Value};
+use verdict_rules::lists::ListEdits;
 use verdict_rules::{RuleMask, WindowRead};
 
 use super::enforcement::Origin;
@@ -16,7 +17,7 @@ use super::exposures::{Assignments, UnitEnrolment};
 use super::{BeginOptions, Planned, Session, Snooze, WindowQuery, Windows};
 use crate::canonical;
 use crate::decision::{Detail, Exposure};
-use crate::flow::{CompiledFlow, FlowSet, Replacements, SwitchFlags};
+use crate::flow::{CompiledFlow, FlowSet, Replacements, SwitchFlags, in_all_arms};
 use crate::record::RequestMark;
 use crate::request::{DecideRequest, RequestRejected, TypedInput};
 
@@ -184,6 +185,7 @@ impl CompiledFlow {
         });
         let unit = self.stated_unit(&request).or_else(|| self.unit_of(&facts));
         let as_of = request.as_of.unwrap_or(options.received_at);
+        options.lists.attach_to(&mut facts);
         self.drop_undue_answers(&mut facts, as_of);
         let mut context = EvaluationContext::new(unit.as_deref(), &request.input)
             .in_region(options.region)
@@ -210,7 +212,7 @@ impl CompiledFlow {
         }
         let exposures = assignments.exposures(self);
         let enrolments = if request.test { Vec::new() } else { assignments.enrolments(&context) };
-        let snoozed = self.snoozed(unit.as_deref(), as_of, options.snoozes);
+        let snoozed = self.snoozed(unit.as_deref(), as_of, options.lists, options.snoozes);
         let inputs = DecisionInputs {
             flow: Arc::clone(self),
             id: options.id,
@@ -402,14 +404,32 @@ impl CompiledFlow {
         &self,
         unit: Option<&str>,
         as_of: TimestampMs,
+        lists: &ListEdits,
         more: &[Snooze],
     ) -> SmallVec<[RuleMask; 2]> {
         let mut masks: SmallVec<[RuleMask; 2]> =
             self.sets.iter().map(|_| RuleMask::none()).collect();
         let Some(unit) = unit else { return masks };
-        for snoozed in self.snoozes.active_at(&self.name, unit, as_of) {
+
+        let list = self
+            .list_names()
+            .find(|name| name.strip_prefix(SNOOZE_LIST_PREFIX) == Some(&*self.name));
+        let rows = list.and_then(|list| lists.rows(list));
+        let hidden = list.filter(|_| rows.is_some_and(|rows| rows.hides(unit)));
+        let compiled = self.snoozes.active_at(&self.name, unit, as_of);
+        for snoozed in compiled.filter(|snoozed| hidden != Some(&*snoozed.source)) {
             if let Some(mask) = masks.get_mut(snoozed.set as usize) {
                 mask.insert(snoozed.rule);
+            }
+        }
+
+        let added = rows.into_iter().flat_map(|rows| rows.with_value(unit));
+        for row in added.filter(|row| row.expires.is_some_and(|expires| as_of < expires)) {
+            let rule = row.qualifiers.iter().find(|(column, _)| column == "rule");
+            if let Some((set, rule)) = rule.and_then(|(_, name)| self.snoozable(name)) {
+                for (set, rule) in in_all_arms(&self.sets, set, rule) {
+                    masks[set as usize].insert(rule);
+                }
             }
         }
         for snooze in more.iter().filter(|snooze| snooze.key == unit && as_of < snooze.expires) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use verdict_config::definition::Outcome;
 use verdict_config::model::{ModelColumn, ModelRow, ModelScores};
-use verdict_rules::{Evidence, Phase, Scratch};
+use verdict_rules::{Phase, Scratch};
 
 use super::{ModelCall, Session};
 use crate::decision::shown_probability;
@@ -32,8 +32,6 @@ pub struct BriefDecision {
     pub scores: Vec<Option<f64>>,
     /// The names of the rules that hit, and that no snooze or allow rule overrode.
     pub hits: Vec<Arc<str>>,
-    /// The lists in which those rules found the value of a field.
-    pub lists: BTreeSet<Arc<str>>,
     /// The most severe outcome of the rules that read no model.
     pub rule_outcome: Outcome,
     /// The points of these rules.
@@ -104,7 +102,6 @@ impl Session {
                 risk_score: None,
                 scores,
                 hits: Vec::new(),
-                lists: BTreeSet::new(),
                 rule_outcome: Outcome::Approve,
                 rule_points: 0,
                 model_failure,
@@ -114,10 +111,6 @@ impl Session {
         let assessment = self.assess(&outputs, None, scratch);
         let hits =
             || self.hits(&assessment.late).filter(|hit| !hit.is_suppressed(assessment.allowed));
-        let lists = hits().flat_map(|hit| hit.evidence).filter_map(|evidence| match evidence {
-            Evidence::Listed { list, .. } => Some(Arc::clone(list)),
-            _ => None,
-        });
         let scores =
             outputs.risks.iter().map(|it| Some(shown_probability(it.as_ref()?.probability)));
 
@@ -138,7 +131,6 @@ impl Session {
             risk_score: assessment.score,
             scores: scores.collect(),
             hits: hits().map(|hit| Arc::clone(&hit.rule.name)).collect(),
-            lists: lists.collect(),
             model_failure,
         }
     }

@@ -7,6 +7,7 @@ use verdict_config::EvaluationVersion;
 use verdict_config::definition::Outcome;
 use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
 use verdict_rules::Scratch;
+use verdict_rules::lists::ListView;
 
 use super::assess::StageOutputs;
 use super::enforcement::Origin;
@@ -35,6 +36,10 @@ impl Session {
         let (mut decision, mut pending_reasons, assessment) = self.decide_and_assess(scratch);
         if let Some(pending) = pending_reasons.take_if(|pending| !pending.needs_explanations()) {
             pending.complete(Some(&[]), &mut decision);
+        }
+        let inputs = &self.inputs;
+        for set in inputs.flow.sets.iter().filter(|set| inputs.uses_set(set)) {
+            set.compiled.look_up_all_lists(&inputs.facts, inputs.as_of, scratch);
         }
         let record = self.record(&decision);
         CompletedDecision {
@@ -377,11 +382,17 @@ impl Session {
             }
         }
         let hidden_unit = inputs.unit.clone().filter(|_| inputs.unit_sensitive);
-        let sensitive = SensitiveRecord {
+        let mut sensitive = SensitiveRecord {
             unit: hidden_unit,
             input: inputs.input_sensitive.clone(),
             windows: hidden_windows,
+            lists: Vec::new(),
         };
+        // A result of a look-up says something about its text, which may be sensitive.
+        let mut lists = ListView::record(&inputs.facts);
+        if sensitive != SensitiveRecord::default() {
+            sensitive.lists = std::mem::take(&mut lists);
+        }
         let sensitive = (sensitive != SensitiveRecord::default()).then_some(sensitive);
         let mut reasons: Vec<Arc<str>> =
             decision.reasons.iter().map(|reason| Arc::clone(&reason.code)).collect();
@@ -434,6 +445,7 @@ impl Session {
             reasons,
             cost_units: decision.cost_units,
             answer: unsealed_response(decision),
+            lists,
         };
         DecisionRecord { open, sensitive }
     }

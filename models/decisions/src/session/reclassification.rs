@@ -36,6 +36,7 @@ impl CompiledFlow {
         let options = BeginOptions {
             request,
             flags,
+            lists: &self.present_lists(),
             region,
             id: Arc::clone(&open.decision_id),
             received_at: open.received_at,

@@ -75,7 +75,7 @@ impl CompiledFlow {
             unit_sensitive: false,
             input_open: Vec::new(),
             input_sensitive: Vec::new(),
-            facts: Facts { slots: self.field_names.iter().map(|_| None).collect() },
+            facts: Facts::new(self.field_names.iter().map(|_| None).collect()),
             exposures: self.control_exposures(),
             enrolments: Vec::new(),
             replacements: self.replacements(&[]),

@@ -116,6 +116,7 @@ fn all_faults_of_an_input_are_reported() {
         id: "x".into(),
         received_at: super::support::NOW,
         revision: 1,
+        lists: &Default::default(),
         snoozes: &[],
     };
     let rejected = world.compile().begin(options).unwrap_err();
@@ -161,6 +162,7 @@ fn request_decimals_are_exact_or_rejected() {
             id: "x".into(),
             received_at: super::support::NOW,
             revision: 1,
+            lists: &Default::default(),
             snoozes: &[],
         };
         let rejected = world.compile().begin(options).unwrap_err();

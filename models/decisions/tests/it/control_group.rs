@@ -56,6 +56,7 @@ fn approved(
             id: id.into(),
             received_at: NOW,
             revision: 1,
+            lists: &Default::default(),
             snoozes: &[],
         };
         let mut session = flow.begin(options).unwrap();

@@ -288,6 +288,7 @@ impl World {
             id: "01KDECISION".into(),
             received_at: NOW,
             revision: 1_234,
+            lists: &Default::default(),
             snoozes: &self.snoozes,
         };
         flow.begin(options).unwrap()

@@ -49,16 +49,6 @@ pub(super) fn let_in_warnings(let_in: &[LetIn]) -> Vec<String> {
     warnings
 }
 
-/// Returns a warning for each list with hits. Entries have no start, so they may know the future.
-pub(super) fn list_warnings(draft: &Side) -> impl Iterator<Item = String> {
-    draft.lists.iter().map(|(list, BacktestTally { count, positives, .. })| {
-        format!(
-            "Decisions that hit today's entries of the list {list}: {count}, with {positives} \
-             frauds. An entry that was added later, such as after a chargeback, would not have hit."
-        )
-    })
-}
-
 impl Backtest {
     pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
         if !report.held_out.is_empty() {

@@ -23,8 +23,6 @@ pub(super) struct Side {
     /// Whether a replay of the learning loop decides the cases.
     pub is_served: bool,
     rules: BTreeMap<Arc<str>, RuleTally>,
-    /// For each list, the decisions in which a rule found an entry.
-    pub lists: BTreeMap<Arc<str>, BacktestTally>,
     pub scores: Scores,
     /// The decisions with a window that reaches back before the history.
     pub not_warm: u64,
@@ -36,7 +34,6 @@ pub(super) struct Side {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SideCounts {
     rules: BTreeMap<Arc<str>, RuleTally>,
-    lists: BTreeMap<Arc<str>, BacktestTally>,
     scores: Scores,
     not_warm: u64,
     unanswered: u64,
@@ -51,7 +48,6 @@ impl Side {
             counts_outcomes: !timeline.is_split
                 && flow.windows().iter().any(|read| flow.counts_outcomes(read)),
             rules: flow.rule_names().map(|name| (name.into(), RuleTally::default())).collect(),
-            lists: BTreeMap::new(),
             scores: Scores::new(flow),
             is_served: false,
             not_warm: 0,
@@ -130,23 +126,12 @@ impl Side {
             rule.tally.add(seen);
             rule.changed += u64::from(seen.from != seen.to);
         }
-        for list in decided.iter().flat_map(|decided| &decided.lists) {
-            self.lists.entry(Arc::clone(list)).or_default().add(seen);
-        }
     }
 
     pub fn into_counts(self) -> SideCounts {
-        let Self { rules, lists, scores, not_warm, model_failures, first_model_failure, .. } = self;
+        let Self { rules, scores, not_warm, model_failures, first_model_failure, .. } = self;
         let unanswered = self.timeline.unanswered;
-        SideCounts {
-            rules,
-            lists,
-            scores,
-            not_warm,
-            unanswered,
-            model_failures,
-            first_model_failure,
-        }
+        SideCounts { rules, scores, not_warm, unanswered, model_failures, first_model_failure }
     }
 
     pub fn merge(&mut self, other: SideCounts) {
@@ -154,10 +139,6 @@ impl Side {
             let rule = self.rules.entry(name).or_default();
             rule.tally = rule.tally.merged(hits.tally);
             rule.changed += hits.changed;
-        }
-        for (name, hits) in other.lists {
-            let tally = self.lists.entry(name).or_default();
-            *tally = tally.merged(hits);
         }
         self.scores.merge(other.scores);
         self.not_warm += other.not_warm;

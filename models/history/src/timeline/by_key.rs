@@ -82,8 +82,9 @@ impl Timeline {
 
     /// Returns the work that [`Self::count_only`] would do, by the hash of each key.
     #[must_use]
-    pub fn split_counted(&self, flow: &str, past: &PastDecision) -> Vec<(u128, KeyWork)> {
-        let events = self.flow.window_events_of(&counted(flow, past, past.outcome));
+    pub fn split_counted(&mut self, flow: &str, past: &PastDecision) -> Vec<(u128, KeyWork)> {
+        self.move_lists_to(past);
+        let events = self.events_of(&counted(flow, past, past.outcome));
         self.split_events(flow, past, events, None)
     }
 
@@ -98,7 +99,7 @@ impl Timeline {
         for (number, &(value, arrival)) in past.labels.iter().enumerate() {
             let decision = counted(flow, past, past.outcome);
             let label = CountedDecision { label: Some((value, arrival)), ..decision };
-            causes.push((Some((number, arrival.0)), self.flow.window_events_of(&label)));
+            causes.push((Some((number, arrival.0)), self.events_of(&label)));
         }
         let mut all = Vec::new();
         let mut keys = KeyHashes::default();

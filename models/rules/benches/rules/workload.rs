@@ -100,7 +100,7 @@ impl Workload {
     }
 
     pub fn facts(&self, record: &Json) -> Facts {
-        let mut facts = Facts { slots: vec![None; self.schema.fields().len()] };
+        let mut facts = Facts::new(vec![None; self.schema.fields().len()]);
         for (name, value) in record.as_object().expect("an object") {
             if let Some(slot) = self.schema.slot(name) {
                 let field = self.schema.field(slot).expect("a field").1;

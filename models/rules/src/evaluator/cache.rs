@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_config::{TimestampMs, Value};
+use verdict_config::{Facts, TimestampMs, Value};
 
 use super::texts;
 use crate::UnknownCause;
@@ -107,20 +107,26 @@ impl EvaluationCache {
         value: &Value,
         as_of: TimestampMs,
         resources: &Resources,
+        facts: &Facts,
     ) -> &KeywordHits {
         // `begin` has made room for every scan of the set.
         if self.scans.len() <= scan as usize {
             self.scans.resize_with(scan as usize + 1, Default::default);
         }
         let (evaluation, hits) = &mut self.scans[scan as usize];
-        if *evaluation != self.evaluation
-            && let Some(scan) = resources.scans.get(scan as usize)
-        {
+        if *evaluation != self.evaluation {
             let texts = texts(value);
             let scratch = &mut self.keyword_scratch;
-            scan.matcher.scan_into(texts.first().map_or("", |text| text), as_of, scratch, hits);
+            let first = texts.first().map_or("", |text| text);
+            resources.scan_keywords(facts, scan, (first, as_of), scratch, hits);
             for text in texts.iter().skip(1) {
-                scan.matcher.scan_into(text, as_of, scratch, &mut self.item_hits);
+                resources.scan_keywords(
+                    facts,
+                    scan,
+                    (&**text, as_of),
+                    scratch,
+                    &mut self.item_hits,
+                );
                 hits.merge(&self.item_hits);
             }
             *evaluation = self.evaluation;

@@ -105,6 +105,7 @@ impl<'a> Evaluator<'a, '_> {
         call: u32,
     ) -> Result<(NameScore, Option<NameQuery<'a>>), UnknownCause> {
         let screen = self.resources.screen(call).ok_or(UnknownCause::NoRow)?;
+        let screen = screen.with_lists_of(self.facts.fields);
         let (facts, slot) = (self.facts, screen.call.name);
         let value = facts.get(slot).ok_or(UnknownCause::Missing(slot))?;
         let queries =
@@ -114,6 +115,9 @@ impl<'a> Evaluator<'a, '_> {
         for query in queries {
             let found = screen.names.score(&query, self.as_of, self.cache.name_scratch());
             let spent = screen.names.spent_units(self.cache.name_scratch());
+            // People's entries cost nothing, so a block never puts a flow over its limit.
+            let edited = screen.edited(&query, self.as_of, self.cache.name_scratch());
+            let found = edited.map_or(found, |result| result.score());
             cost = if matches!(value, Value::Parties(_)) { spent.max(cost) } else { cost + spent };
             if best.1.is_none() || found.score > best.0.score {
                 best = (found, Some(query));
@@ -151,7 +155,11 @@ impl<'a> Evaluator<'a, '_> {
         self.reset_cost_units(spent);
         let (found, query) = best.ok()?;
         let (screen, query, facts) = (self.resources.screen(call)?, query?, self.facts);
-        let best = screen.names.find(&query, self.as_of, self.cache.name_scratch());
+        let screen = screen.with_lists_of(facts.fields);
+        let best = match screen.edited(&query, self.as_of, self.cache.name_scratch()) {
+            Some(result) => result.similar.first().map(|(_, best)| best.clone()),
+            None => screen.names.find(&query, self.as_of, self.cache.name_scratch()),
+        };
         if best.is_none() && found.gap.is_none() {
             return None;
         }

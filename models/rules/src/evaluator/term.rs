@@ -219,9 +219,9 @@ impl<'a> Evaluator<'a, '_> {
             Term::KnownShare { vocabulary, text } => {
                 let text = self.text(text)?;
                 self.charge(cost::scan(text.len() as u64));
-                let found = self.resources.vocabularies.get(*vocabulary as usize);
-                let (_, words) = found.ok_or(UnknownCause::NoRow)?;
-                Ok(Operand::Float(words.known_share(&text, self.as_of)))
+                let fields = self.facts.fields;
+                let share = self.resources.known_share(fields, *vocabulary, &text, self.as_of);
+                share.map(Operand::Float).ok_or(UnknownCause::NoRow)
             }
             Term::NameScore(call) => self.exact_name_score(*call).map(Operand::Float),
             Term::Lookup { table, column, key } => {

@@ -262,10 +262,10 @@ impl NameList {
         scratch.pairs.work = WorkBudget::new(self.work_max());
         score::score(&WEIGHTS, &words, &other, &mut scratch.pairs);
         let detail = score::describe(&words, &other, &scratch.pairs.chosen);
-        let mut parts = vec![NamePart { kind: "words", detail, score: best.base }];
+        let mut parts = vec![NamePart { kind: "words".into(), detail, score: best.base }];
         if spelling.text != entry.value {
             parts.push(NamePart {
-                kind: "alias",
+                kind: "alias".into(),
                 detail: format!("{:?} is an alias of {:?}", spelling.text, entry.value),
                 score: best.base,
             });

@@ -79,12 +79,12 @@ impl QueryQualifiers {
             } else {
                 format!("{given} is not of {listed}")
             };
-            parts.push(NamePart { kind: "country", detail, score });
+            parts.push(NamePart { kind: "country".into(), detail, score });
         }
         if let Some((agrees, score)) = qualified.identifier {
             let detail =
                 if agrees { "the identifiers are equal" } else { "the identifiers differ" };
-            parts.push(NamePart { kind: "identifier", detail: detail.to_owned(), score });
+            parts.push(NamePart { kind: "identifier".into(), detail: detail.to_owned(), score });
         }
     }
 }

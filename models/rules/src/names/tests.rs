@@ -270,7 +270,7 @@ fn scores_are_explained() {
         (found.entry, found.value.as_ref(), found.spelling.as_ref()),
         (1, "Ivan Petrov", "Vanya Petrow")
     );
-    let kinds: Vec<_> = found.parts.iter().map(|part| part.kind).collect();
+    let kinds: Vec<_> = found.parts.iter().map(|part| &*part.kind).collect();
     assert_eq!(kinds, ["words", "alias", "country"]);
     assert_eq!(found.parts[0].detail, "vania ~ vanya 0.94, petrow = petrow; only in the query: s");
     assert_eq!(found.parts[2].detail, "the entry has other countries");

@@ -160,7 +160,7 @@ impl NameList {
         }];
         if spelling.text != entry.value {
             parts.push(NamePart {
-                kind: "alias",
+                kind: "alias".into(),
                 detail: format!("{:?} is an alias of {:?}", spelling.text, entry.value),
                 score: best.base.score,
             });
@@ -295,12 +295,12 @@ impl Qualifiers {
             } else {
                 format!("{given} is not of {listed}")
             };
-            parts.push(NamePart { kind: "country", detail, score });
+            parts.push(NamePart { kind: "country".into(), detail, score });
         }
         if let Some((agrees, score)) = qualified.identifier {
             let detail =
                 if agrees { "the identifiers are equal" } else { "the identifiers differ" };
-            parts.push(NamePart { kind: "identifier", detail: detail.to_owned(), score });
+            parts.push(NamePart { kind: "identifier".into(), detail: detail.to_owned(), score });
         }
     }
 }

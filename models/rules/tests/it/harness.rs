@@ -109,7 +109,7 @@ impl World {
     }
 
     pub fn facts(&self, input: Json) -> Facts {
-        let mut facts = Facts { slots: vec![None; self.schema.fields().len()] };
+        let mut facts = Facts::new(vec![None; self.schema.fields().len()]);
         for (name, value) in input.as_object().unwrap() {
             let slot = self.schema.slot(name).unwrap();
             let field = self.schema.field(slot).unwrap().1;

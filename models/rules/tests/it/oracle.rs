@@ -18,7 +18,7 @@ use crate::harness::{Given, World, evaluate, truth};
 use expression::{Bool, Record, bool_expression, record};
 
 fn facts_of(world: &World, record: &Record) -> Facts {
-    let mut facts = Facts { slots: vec![None; world.schema.fields().len()] };
+    let mut facts = Facts::new(vec![None; world.schema.fields().len()]);
     let mut put = |name: &str, value: Option<Value>| {
         facts.slots[world.schema.slot(name).unwrap() as usize] = value;
     };

@@ -60,8 +60,9 @@ pub(crate) struct MonitorUnits {
 /// The last pass over a flow.
 #[derive(Clone)]
 struct Passed {
-    /// The term, the flow's hash, the state of the records, and the dismissals taken back.
-    key: (u64, [u8; 32], String, u64),
+    /// The term, the flow's hash, the state of the records, the dismissals taken back, and the last
+    /// revision in which people changed a screened list.
+    key: (u64, [u8; 32], String, u64, u64),
     /// The time of the next pass by both clocks, because the wall clock may jump.
     next: (i64, Instant),
     /// The time since which each pass has been interrupted.
@@ -115,7 +116,10 @@ impl LeaderDuty for MonitorUnits {
                 continue;
             }
             let changes = cluster.book().await?.watch(name).changes;
-            let key = (leader.term, *flow.content_hash(), state_of_records(cluster), changes);
+            let edits = flow.screens().map(|screen| state.lists.revision_of(screen.list));
+            let edited_at = edits.max().unwrap_or(0);
+            let key =
+                (leader.term, *flow.content_hash(), state_of_records(cluster), changes, edited_at);
             let of_term = self.passed.get(name).filter(|last| last.key.0 == leader.term);
             let mut interrupted_since = of_term.and_then(|last| last.interrupted_since);
             let next = match self.passed.get(name).filter(|last| last.key == key) {
@@ -136,7 +140,7 @@ impl LeaderDuty for MonitorUnits {
                         is_stuck: false,
                         interruptions: Interruptions { earlier: interrupted_since, since: None },
                     };
-                    let mut next_ms = pass.run(&key.2).await?;
+                    let mut next_ms = pass.run(&key.2, edited_at).await?;
                     interrupted_since = pass.interruptions.since;
 
                     // Just after a start, a journal may not drop records yet.
@@ -160,12 +164,16 @@ fn new_report(flow: &CompiledFlow, catalogue: &Catalogue) -> Screening {
     let lists: BTreeMap<_, _> = flow.screens().map(|it| (it.list, it.definition)).collect();
     let lists = lists.into_iter().filter_map(|(name, list)| {
         let object = catalogue.find(ObjectKind::List, name)?;
+        let rows = catalogue.rows_of(name);
+        let hidden = rows.iter().filter(|row| row.hides && row.removed.is_none());
+        let hidden = list.entries.with_values(&hidden.map(|row| row.value.as_str()).collect());
+        let added = rows.iter().filter(|row| !row.hides && row.removed.is_none()).count();
         Some(ScreenedList {
             name: name.to_string(),
-            revision: object.revision,
+            revision: object.revision.max(rows.revision()),
             sha256: ContentHash::of(&object.body).to_string(),
             published: list.published,
-            entries: list.entries.len() as u64,
+            entries: (list.entries.len() - hidden.len() + added) as u64,
         })
     });
     let (revision, started_at) = (catalogue.revision(), clock::now());
@@ -262,7 +270,7 @@ impl Pass<'_> {
     }
 
     /// Returns the time of the next pass.
-    async fn run(&mut self, records: &str) -> Result<i64, ClusterError> {
+    async fn run(&mut self, records: &str, edited_at: u64) -> Result<i64, ClusterError> {
         let (name, flow_hash) = (&**self.flow.name(), *self.flow.content_hash());
         let (book, began, began_at) = (self.cluster.book().await?, Instant::now(), clock::now());
         let rescreens = self.flow.definition().rescreens();
@@ -285,7 +293,8 @@ impl Pass<'_> {
         if is_change && !goes_on {
             self.save(true, None).await?;
         }
-        let scan = Scan { flow: name.to_owned(), flow_hash, baseline, from: Place::default() };
+        let scan =
+            Scan { flow: name.to_owned(), flow_hash, edited_at, baseline, from: Place::default() };
         let due_ms = self.visit_all(scan).await?;
         self.report.finished_at = (!self.is_open).then(clock::now);
         let seen_before = TimestampMs(began_at.0 - IN_FLIGHT_MS);
@@ -489,12 +498,13 @@ impl Pass<'_> {
         served.is_some_and(|served| served.flow.content_hash() == self.flow.content_hash())
     }
 
-    /// Returns whether nodes may already find hits in a list that the report does not name.
+    /// Returns whether nodes may already find hits in a list that the report does not name. People's
+    /// entries interrupt no pass, so that it keeps its hits. The next pass screens them.
     fn has_newer_list(&self) -> bool {
         let catalogue = self.cluster.log().catalogue();
         self.report.lists.iter().any(|list| {
             let present = catalogue.find(ObjectKind::List, &list.name);
-            present.is_none_or(|object| object.revision != list.revision)
+            present.is_none_or(|object| object.revision > list.revision)
         })
     }
 

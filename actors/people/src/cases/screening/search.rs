@@ -8,7 +8,8 @@ use verdict_config::definition::ListDefinition;
 use verdict_config::party::PARTY_CHARS_DEFAULT;
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::decision::NameHit;
-use verdict_rules::names::{NameList, NameScratch};
+use verdict_rules::lists::{ListEdits, with_entries};
+use verdict_rules::names::{NameList, NameQuery, NameScratch};
 use verdict_rules::screens::PartyHit;
 use verdict_supervision::{clock, spawn};
 
@@ -36,27 +37,43 @@ pub async fn screen(
         let flows = state.flows.iter().filter(|(name, _)| caller.may_read_flow(Some(name)));
         let mut screens = flows.flat_map(|(_, served)| served.flow.screens());
         if let Some(screen) = screens.find(|screen| **screen.list == request.list) {
-            return Ok(search(screen.definition, screen.names, &request));
+            return Ok(search(screen.definition, screen.names, &state.lists, &request));
         }
         let object =
             catalogue.find(ObjectKind::List, &request.list).filter(|_| !caller.is_limited());
         let absent = || ClusterError::new(Code::ObjectNotFound, "There is no such list.", false);
         let list: ListDefinition = object.and_then(|it| it.parse().ok()).ok_or_else(absent)?;
+        let list = catalogue.rows_of(&request.list).merged(&list, clock::now());
         let names =
             NameList::build(&list).map_err(|_| invalid("This is no list of names.".to_owned()))?;
-        Ok(search(&list, &names, &request))
+        Ok(search(&list, &names, &ListEdits::default(), &request))
     });
     searching.await?
 }
 
-fn search(list: &ListDefinition, names: &NameList, request: &ScreenRequest) -> Candidates {
+fn search(
+    list: &ListDefinition,
+    names: &NameList,
+    edits: &ListEdits,
+    request: &ScreenRequest,
+) -> Candidates {
     let (party, now) = (&request.party, clock::now());
-    let bounds = (request.min_score.unwrap_or(0.5), now);
-    let (score, found) = names.search(&party.into(), bounds, &mut NameScratch::default());
-    let hits = found.into_iter().filter_map(|found| {
-        let entry = list.entries.get(found.entry as usize)?;
-        Some(NameHit::of(&PartyHit { party: 0, name: party.name.clone(), entry, found }, false))
-    });
+    let from = request.min_score.unwrap_or(0.5);
+    let query = NameQuery::from(party);
+    let scratch = &mut NameScratch::default();
+
+    let edited = edits.search_names(&request.list, (list, names), &query, (from, now), scratch);
+    let (score, similar) = match edited {
+        Some(result) => (result.score(), result.similar),
+        None => {
+            let (score, matches) = names.search(&query, (from, now), scratch);
+            (score, with_entries(list, matches))
+        }
+    };
+    let hits =
+        similar.into_iter().filter(|(_, found)| found.score >= from).map(|(entry, found)| {
+            NameHit::of(&PartyHit { party: 0, name: party.name.clone(), entry, found }, false)
+        });
     let stale = list.stale_from().filter(|from| *from <= now);
     let stale = stale.map(|from| format!("the list has been stale since {from}"));
     let gap = score.gap.map(|gap| gap.describe().to_owned());

@@ -48,6 +48,8 @@ pub struct Scan {
     pub flow: String,
     /// The content hash that the node must serve.
     pub flow_hash: [u8; 32],
+    /// The last revision in which people changed a screened list. The node must have it.
+    pub edited_at: u64,
     /// The screening since which only entries have changed.
     pub baseline: Option<Baseline>,
     /// The start of the page.
@@ -201,7 +203,7 @@ fn read_hits(core: &RuntimeCore, id: DecisionId) -> Result<Option<Vec<KeyedHit>>
     let response: Json = serde_json::from_slice(&record.open.answer).unwrap_or_default();
 
     let mut hits = Vec::new();
-    for hit in flow.hits_and_gaps(&input, record.open.as_of, &mut NameScratch::default()) {
+    for hit in flow.recorded_hits(&record, &input) {
         let is_shown = flow.has_shown(&response, &hit);
         hits.push(KeyedHit { is_shown, ..hit.into() });
     }
@@ -229,7 +231,8 @@ fn changes_since(
 
 fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
-    let is_same = *flow.content_hash() == scan.flow_hash;
+    let is_same =
+        *flow.content_hash() == scan.flow_hash && core.serving.state().revision >= scan.edited_at;
     let Some(unit_key) = core.log.unit_key().filter(|_| is_same) else {
         let cause = "the node serves another version of the flow";
         return Err(RuntimeError::Invalid(cause.to_owned()));

@@ -48,7 +48,7 @@ fn shown_keys(core: &RuntimeCore, kept: &Kept) -> Vec<String> {
         return Vec::new();
     };
     let response: Json = serde_json::from_slice(&open.answer).unwrap_or_default();
-    let hits = flow.hits_and_gaps(&kept.input, open.as_of, &mut NameScratch::default());
+    let hits = flow.recorded_hits(&kept.record, &kept.input);
     let shown = hits.into_iter().filter(|hit| flow.has_shown(&response, hit));
     shown.map(|shown| shown.hit.found.key).collect()
 }

@@ -6,7 +6,7 @@ use verdict_config::definition::Category;
 use verdict_config::{Code, Fault, Faults, ObjectKind, TimestampMs};
 
 use super::Compiler;
-use crate::flow::{FlowSet, SnoozedRule, Snoozes};
+use crate::flow::{FlowSet, SnoozedRule, Snoozes, in_all_arms};
 
 impl Compiler<'_> {
     /// Collects the snoozed rules with their units and end times.
@@ -69,19 +69,9 @@ impl Compiler<'_> {
         }
     }
 
-    /// Returns a snoozed rule, and the rules with its id in the other sets of its place. A snooze
-    /// must not end because its unit enters an experiment.
     fn in_all_arms(&self, snoozed: &SnoozedRule) -> Vec<SnoozedRule> {
-        let Some(named) = self.sets.get(snoozed.set as usize) else { return Vec::new() };
-        let id = named.compiled.rules().get(snoozed.rule as usize).map(|rule| &rule.id);
-        let in_place = (0u32..).zip(&self.sets).filter(|(_, other)| other.place == named.place);
-        let rules = in_place.filter_map(|(set, other)| {
-            let mut rules = (0u32..).zip(other.compiled.rules());
-            let (rule, info) = rules.find(|(_, info)| Some(&info.id) == id)?;
-            let may_snooze = info.category != Some(Category::Sanctions);
-            may_snooze.then(|| SnoozedRule { set, rule, ..snoozed.clone() })
-        });
-        rules.collect()
+        let places = in_all_arms(&self.sets, snoozed.set as usize, snoozed.rule).into_iter();
+        places.map(|(set, rule)| SnoozedRule { set, rule, ..snoozed.clone() }).collect()
     }
 
     /// Returns the snoozed rule from the first set in which `find` locates it.

@@ -213,8 +213,8 @@ impl NameList {
         self.compare((query.name, words), own, spelling, pairs);
         let (entry, spelling) = (self.entry_of(spelling), &self.spellings[spelling as usize]);
         let mut parts = Vec::new();
-        let mut note = |kind, detail: &str, score| {
-            parts.push(NamePart { kind, detail: detail.to_owned(), score })
+        let mut note = |kind: &'static str, detail: &str, score| {
+            parts.push(NamePart { kind: kind.into(), detail: detail.to_owned(), score })
         };
         note(
             "words",

@@ -16,7 +16,11 @@ impl NameList {
         as_of: TimestampMs,
     ) -> Vec<NameMatch> {
         let own = Particulars::of_query(query, as_of, self.version);
-        let step = |kind, detail: &str| NamePart { kind, detail: detail.to_owned(), score: 0.0 };
+        let step = |kind: &'static str, detail: &str| NamePart {
+            kind: kind.into(),
+            detail: detail.to_owned(),
+            score: 0.0,
+        };
         let unnamed = NameMatch {
             entry: u32::MAX,
             value: gap.as_str().into(),

@@ -113,7 +113,7 @@ fn scores_are_explained() {
         (found.entry, found.value.as_ref(), found.spelling.as_ref()),
         (1, "Ivan Petrov", "Vanya Petrow")
     );
-    let kinds: Vec<_> = found.parts.iter().map(|part| part.kind).collect();
+    let kinds: Vec<_> = found.parts.iter().map(|part| &*part.kind).collect();
     assert_eq!(kinds, ["tokens", "alias", "country"]);
     assert_eq!(
         found.parts[0].detail,

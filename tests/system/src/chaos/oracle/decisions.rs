@@ -163,6 +163,7 @@ impl Replayer<'_> {
         let mut session = flow.begin(BeginOptions {
             request,
             flags: &state.flags,
+            lists: &state.lists,
             region: Some("local"),
             id: answer["decision_id"].as_str().unwrap_or_default().into(),
             received_at: time(&explained["received_at"])?,

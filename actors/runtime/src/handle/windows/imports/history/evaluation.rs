@@ -75,6 +75,8 @@ fn begin(
     let begun = batch.served.flow.begin(BeginOptions {
         request: DecideRequest { input, request_id: Some(request_id), ..DecideRequest::default() },
         flags: &batch.state.flags,
+        // People added their entries after this history.
+        lists: &Default::default(),
         region: core.region_in(&batch.state),
         id: id.to_string().into(),
         received_at: at,
