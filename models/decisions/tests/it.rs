@@ -26,6 +26,7 @@ mod it {
     pub mod flow_tests;
     pub mod hierarchy;
     pub mod lattice;
+    pub mod list_edits;
     pub mod marks;
     pub mod models;
     pub mod money;

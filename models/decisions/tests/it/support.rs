@@ -41,6 +41,7 @@ pub struct World {
     pub answers: BTreeMap<String, Result<ModelScores, ModelFailure>>,
     pub windows: BTreeMap<String, Value>,
     pub rules_failure: Option<RulesFailure>,
+    pub edits: verdict_decisions::ListEdits,
     pub snoozes: Vec<Snooze>,
     pub snooze_objects: BTreeMap<String, Arc<SnoozeDefinition>>,
     pub evaluation: EvaluationVersion,
@@ -288,7 +289,7 @@ impl World {
             id: "01KDECISION".into(),
             received_at: NOW,
             revision: 1_234,
-            lists: &Default::default(),
+            lists: &self.edits,
             snoozes: &self.snoozes,
         };
         flow.begin(options).unwrap()
