@@ -78,7 +78,7 @@ def commit_conflict(firm: Firm) -> None:
 
     later = json.loads(node.run("apply", firm.repository, "--no-merge", "--dry-run", "--json")).get("later_changes", [])
     replaced = {(edit["object"], edit["author"]) for edit in later if not edit["kept"]}
-    edited = {("rule_set/desk", "firm"), ("list/watched_merchants", "firm")}
+    edited = {("rule_set/desk", "firm")}
     expect("the edits that --no-merge would replace", replaced, edited)
 
     team.replace_in(firm.repository / "rules/desk.yaml", r"(?<=&& amount > )\d+", 4_000)

@@ -44,10 +44,12 @@ def check_facts(node: Node, ledger: Ledger) -> None:
 
     blocks = read_list(node, "blocked_devices")["entries"]
     ends = {entry["value"]: from_text(entry["expires"]) for entry in blocks}
-    expect("the ends of the blocks", ends, ledger.blocked_until)
+    now = node.cluster.clock.now()
+    active = {device: until for device, until in ledger.blocked_until.items() if until > now}
+    expect("the ends of the blocks", ends, active)
 
     signatures = {(entry.get("qualifiers", {}).get("author"), entry.get("comment")) for entry in blocks}
-    expect("the authors and reasons of the blocks", signatures, {("firm", "the risk desk")})
+    expect("the authors and reasons of the blocks", signatures, {("firm", "the risk desk") for _ in active})
 
     eventually(lambda: check_listed_cases(node, ledger))
 

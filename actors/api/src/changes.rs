@@ -158,6 +158,9 @@ pub struct ObjectDifference {
     pub before: Option<ObjectVersion>,
     /// The new version; `null` if the object is deleted.
     pub after: Option<ObjectVersion>,
+    /// The patch, if the operation is one. The values then have only the entries that it changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<serde_json::Value>,
 }
 
 /// A suspicious property of an object.

@@ -43,9 +43,10 @@ pub(crate) fn view(
 ) -> DraftView {
     let is_open = draft.published.is_none();
     let demand = is_open.then(|| demand(catalogue, &changes_of(&draft))).flatten();
-    let has_moved = |it: &&DraftedChange| {
-        let found = revision_of(catalogue, it.kind, &it.name);
-        is_open && it.expectation().map_or(found == 0, |expected| expected != found)
+    let has_moved = |change: &&DraftedChange| {
+        let stored = catalogue.find(change.kind, &change.name);
+        let is_stale = |expected| !catalogue.is_as_expected(stored, change.patch, expected);
+        is_open && change.expectation().map_or(stored.is_none(), is_stale)
     };
     let reference = |it: &DraftedChange| ObjectReference { kind: it.kind, name: it.name.clone() };
     let conflicts: Vec<_> = draft.changes.iter().filter(has_moved).map(reference).collect();

@@ -286,12 +286,10 @@ fn check_expectations(
 ) -> Result<(), ChangeRejected> {
     let (mut conflicts, mut faults) = (Vec::new(), Faults::new());
     for (position, (change, object)) in set.changes.iter().zip(objects).enumerate() {
-        let stored = catalogue.get(object);
+        let stored = catalogue.get(object).map(|stored| &**stored);
         let found = stored.map_or(0, |stored| catalogue.last_change_of(stored));
-        // A put or a delete leaves the rows of a list alone, so their changes are no conflict.
-        let oldest =
-            stored.filter(|_| change.op != Op::Patch).map_or(found, |stored| stored.revision);
-        let is_stale = |expected: &u64| !(oldest..=found).contains(expected);
+        let is_patch = change.op == Op::Patch;
+        let is_stale = |expected: &u64| !catalogue.is_as_expected(stored, is_patch, *expected);
         if let Some(expected) = change.expected_revision.filter(is_stale) {
             catalogue.check_revision_exists(expected)?;
             let message = match (expected, found) {
@@ -488,6 +486,8 @@ pub struct Difference {
     pub before: Option<Version>,
     /// The object as it would be, or `None` if it would be deleted.
     pub after: Option<Version>,
+    /// The patch, if the operation is one.
+    pub patch: Option<Vec<u8>>,
     /// Whether the value would stay the same.
     pub unchanged: bool,
 }
@@ -531,6 +531,7 @@ pub fn dry_run(
             after: after.map(|object| Version::from(&**object)),
             object: change.object,
             op: change.op,
+            patch: None,
             unchanged,
         };
         if let (Op::Patch, Some(patch)) = (sent.op, &sent.body) {

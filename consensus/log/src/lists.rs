@@ -19,7 +19,7 @@ pub(crate) use self::intent::ListIntent;
 pub use self::intent::{EDITION_PREFIX, EditionTime, OLDER_EDITION_PREFIX};
 pub use self::order::is_new_edition;
 pub(crate) use self::order::{find_loss_of_import, is_outdated, repeats_replaced};
-pub(crate) use self::restore::restore_list;
+pub(crate) use self::restore::{restore_list, restore_rows};
 pub(crate) use self::withdrawn::find_withdrawal;
 pub use self::withdrawn::note_withdrawn;
 use crate::catalogue::{Catalogue, HistoryEntry, Object};

@@ -10,7 +10,7 @@ use crate::catalogue::Catalogue;
 use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
 use crate::experiments::restored_value;
-use crate::lists::restore_list;
+use crate::lists::{restore_list, restore_rows};
 use crate::migrations::objects::migrate_restored;
 use crate::migrations::state::is_obsolete;
 use crate::plan_note::PlanNote;
@@ -39,7 +39,8 @@ impl Default for RollbackOptions {
 /// restores keys only by name, because a rollback of everything would accept revoked keys again and
 /// delete newer ones. Each change expects the current revision of its object. If two rollbacks, or
 /// a rollback and an edit, race, only one takes effect. Lists keep the entries of publishers and
-/// people, but a publisher's list that is named returns to its older edition. An object that is not
+/// people, but a publisher's list that is named returns to its older edition, and a named list that
+/// only people have changed loses their changes. An object that is not
 /// named keeps its retention, its marks of personal data, its monitoring and its kill switch.
 ///
 /// # Errors
@@ -92,6 +93,7 @@ pub fn plan_rollback_with_notes(
         candidates = later.map(|entry| &entry.object).collect();
         candidates.retain(|id| restoration(id) == Restoration::Always && !is_obsolete(id));
     }
+    let named: &[ObjectId] = if options.keeps_protections { &[] } else { objects };
     let mut changes = Vec::new();
     let mut faults = Vec::new();
     let mut irreversible = None;
@@ -99,6 +101,12 @@ pub fn plan_rollback_with_notes(
         if let Restoration::Never(reason) = restoration(id) {
             let message = format!("{id} {reason}");
             faults.push(Fault::new(Code::InvalidValue, "objects", message));
+            continue;
+        }
+        if named.contains(id)
+            && let Some(patch) = restore_rows(catalogue, id, to_revision)
+        {
+            changes.push(patch);
             continue;
         }
         let now = catalogue.get(id);
@@ -134,7 +142,6 @@ pub fn plan_rollback_with_notes(
         });
     }
     migrate_restored(catalogue, &mut changes);
-    let named: &[ObjectId] = if options.keeps_protections { &[] } else { objects };
     notes.extend(keep_protections(catalogue, &mut changes, named, options.default_keep_days));
 
     if let Some(id) = irreversible.filter(|_| changes.is_empty()) {

@@ -149,6 +149,7 @@ pub(super) fn narrow(
         serde_json::to_vec(&list).ok().map(Arc::from)
     };
     difference.op = Op::Patch;
+    difference.patch = Some(patch.to_vec());
     difference.unchanged = delta.removed.is_empty() && delta.added.is_empty();
     difference.before.as_mut()?.body = text_of(delta.removed);
     difference.after.as_mut()?.body = text_of(delta.added);

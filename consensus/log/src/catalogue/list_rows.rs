@@ -30,6 +30,16 @@ impl Catalogue {
         object.revision.max(self.rows.get(&object.id).map_or(0, ListRows::revision))
     }
 
+    /// Returns whether a change may expect a revision of an object. A put or a delete leaves the rows of
+    /// a list alone, so their changes are a conflict only for a patch.
+    #[must_use]
+    pub fn is_as_expected(&self, stored: Option<&Object>, is_patch: bool, expected: u64) -> bool {
+        let Some(stored) = stored else { return expected == 0 };
+        let last = self.last_change_of(stored);
+        let first = if is_patch { last } else { stored.revision };
+        (first..=last).contains(&expected)
+    }
+
     /// Returns a list with the entries that people have added, and without those that they have removed.
     #[must_use]
     pub fn merged_list(&self, name: &str) -> Option<ListDefinition> {

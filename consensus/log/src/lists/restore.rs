@@ -3,13 +3,35 @@
 use std::sync::Arc;
 
 use verdict_config::ObjectId;
-use verdict_config::definition::{ListDefinition, Maintainer};
+use verdict_config::definition::{ListDefinition, ListPatch, Maintainer};
 
 use super::{ListIntent, OLDER_EDITION, PlanNote};
 use crate::catalogue::{Catalogue, Object};
-use crate::command::Restores;
+use crate::command::{Change, Restores};
 use crate::error::ChangeRejected;
 use crate::migrations::list_rows::migrate_restored_list;
+
+/// Returns the patch that undoes what people have done to a list since a revision.
+///
+/// A rollback that names a list means its value. It means these entries only if the value has not changed.
+pub(crate) fn restore_rows(catalogue: &Catalogue, id: &ObjectId, revision: u64) -> Option<Change> {
+    let rows = catalogue.list_rows().get(id)?;
+    let stored = catalogue.get(id).filter(|stored| stored.revision <= revision)?;
+    if stored.list().ok()?.managed_by == Some(Maintainer::Reviewers) {
+        return None;
+    }
+
+    let mut patch = ListPatch::default();
+    for row in rows.iter().filter(|row| row.expires.is_none_or(|end| end > catalogue.at())) {
+        match (row.is_in_revision(revision), &row.removed) {
+            (false, None) => patch.remove_rows.push(row.id),
+            (true, Some(_)) if !row.hides => patch.add.push(row.to_entry()),
+            _ => {}
+        }
+    }
+    let body = serde_json::to_vec(&patch).ok().filter(|_| patch.count() > 0)?;
+    Some(Change::patch(id.name.as_str(), body).expecting(catalogue.last_change_of(stored)))
+}
 
 /// Returns the list after a rollback, or `None` if there is none then.
 pub(crate) fn restore_list(

@@ -200,18 +200,20 @@ fn people_need_no_maintainer_to_outlast_rollbacks_files_and_deletions() {
     let expected = merged(&second);
     assert_eq!(expected["entries"].as_array().unwrap().len(), 1);
 
-    for (revision, is_named) in [(0, false), (1, false), (1, true)] {
-        assert_eq!(
-            roll_back(&second, revision, is_named),
-            (expected.clone(), vec!["entries_kept"])
-        );
+    for revision in [0, 1] {
+        assert_eq!(roll_back(&second, revision, false), (expected.clone(), vec!["entries_kept"]));
     }
+    // The name of the list means people's entries only if its value has not changed.
+    assert_eq!(roll_back(&second, 1, true).0, stored(&first));
+    let edited = after(&second, "edit", file(&["freed", "typo"]));
+    assert_eq!(roll_back(&edited, 1, true), (expected.clone(), vec!["entries_kept"]));
+
     assert_eq!(merged(&after(&second, "apply", file(&["freed"]))), expected);
     let deleted = after(&second, "prune", vec![Change::delete(ObjectKind::List, "l")]);
     assert_eq!(roll_back(&deleted, 2, false).0, expected);
 
     // A program that puts back what it has read copies no row into the value.
-    let sent = ChangeSet::new("edit", "w", vec![list(&expected).expecting(2)]);
+    let sent = ChangeSet::new("copy", "w", vec![list(&expected).expecting(2)]);
     let planned = Intent::Changes(sent).plan(&second, PlanTime::Now(TimestampMs(1))).unwrap();
     assert_eq!(stored(&commit(&second, planned)), stored(&first));
 

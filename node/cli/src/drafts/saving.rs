@@ -75,9 +75,13 @@ impl<'a> Drafting<'a> {
         dry_run: &RouteCall,
         why: &mut String,
     ) -> Result<Vec<ObjectChange>, Failure> {
-        let change = |ObjectDifference { kind, name, op, before, after }: ObjectDifference| {
-            let expected_revision = Some(before.map_or(0, |it| it.revision));
-            let body = after.and_then(|it| to_raw_value(&it.body).ok());
+        let change = |difference: ObjectDifference| {
+            let ObjectDifference { kind, name, op, before, after, patch } = difference;
+            // A patch names its rows, so other changes of the list are no conflict.
+            let revision = before.map_or(0, |before| before.revision);
+            let expected_revision = patch.is_none().then_some(revision);
+            let value = patch.or(after.map(|after| after.body));
+            let body = value.and_then(|value| to_raw_value(&value).ok());
             ObjectChange { kind, name, op, expected_revision, body }
         };
         let effect: DryRun = self.client.call(dry_run)?.read()?;

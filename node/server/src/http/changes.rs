@@ -401,6 +401,7 @@ fn difference_response(difference: &Difference) -> api::ObjectDifference {
         op: operation(difference.op),
         before: difference.before.as_ref().map(version_response),
         after: difference.after.as_ref().map(version_response),
+        patch: difference.patch.as_deref().and_then(|patch| serde_json::from_slice(patch).ok()),
     }
 }
 

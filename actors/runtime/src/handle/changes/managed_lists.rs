@@ -27,8 +27,8 @@ pub(super) fn find(
         let id = &object.id;
         let name = id.name.as_str();
 
-        let has_facts = list.has_facts() || catalogue.rows_of(name).open_len() > 0;
-        if has_facts && is_read(before, id) && !is_read(state, id) {
+        let has_rows = || catalogue.rows_of(name).active(catalogue.at()).next().is_some();
+        if is_read(before, id) && !is_read(state, id) && (list.has_facts() || has_rows()) {
             let message = format!(
                 "no rule reads the list {name} any more, so its entries stop nobody: let a rule read \
                  it, or add them to the list that replaces it"

@@ -31,12 +31,13 @@ impl Objects {
         let read = |kind, name| {
             catalogue.find(kind, name).and_then(|object| object.json().ok()).unwrap_or_default()
         };
+        let read_list = |name| json!(catalogue.merged_list(name));
 
         Self {
             rules: read(ObjectKind::RuleSet, SHARED),
-            list: read(ObjectKind::List, SHARED),
-            published: read(ObjectKind::List, PUBLISHED),
-            reviewed: read(ObjectKind::List, REVIEWED),
+            list: read_list(SHARED),
+            published: read_list(PUBLISHED),
+            reviewed: read_list(REVIEWED),
         }
     }
 }

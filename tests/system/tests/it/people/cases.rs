@@ -253,7 +253,7 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
     let file = team.cluster.folder.path().join("folder/lists/cards.csv");
     std::fs::write(file, "value\nstolen\n").unwrap();
     let applied = team.run("operator", &["apply", "folder"]);
-    assert!(applied.stderr.contains("cards keeps the hashes"), "{}", applied.stderr);
+    assert_eq!(applied.code, Some(0), "{}", applied.stderr);
     eventually(|| team.pay(0, "stolen", 1), |it| it["outcome"] == "block");
     assert_eq!(team.pay(0, CARD, 1)["outcome"], "block");
 }

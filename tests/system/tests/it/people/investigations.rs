@@ -48,7 +48,11 @@ fn an_alias_finds_and_blocks_a_card_at_another_node_and_never_shows_it() {
     team.put(&[
         json!({ "kind": "list", "name": "cards", "op": "patch", "body": { "add": [entry] } }),
     ]);
-    assert_eq!(read("/v1/objects/list/cards")["body"]["entries"], json!([entry]));
+    let listed = read("/v1/objects/list/cards")["body"]["entries"].take();
+    assert_eq!(each(&listed, "value"), json!([entry["value"]]));
+    let rows = read("/v1/lists/cards/rows")["rows"].take();
+    assert_eq!(each(&rows, "value"), json!([entry["value"]]));
+    assert_eq!(rows[0]["added"]["author"], listed[0]["qualifiers"]["author"]);
     assert_eq!(team.pay(0, CARD, 1)["outcome"], "block");
 
     assert_eq!(

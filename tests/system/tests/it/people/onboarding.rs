@@ -276,7 +276,8 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
     let mut unscreened = flow();
     unscreened["rules"] = json!([]);
     unscreened["review"] = json!({ "queue": "desk", "rescreen": false });
-    let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": { "add": [{ "value": "Own Firm" }] } });
+    let body = json!({ "remove": [NAMES[0]], "add": [{ "value": "Own Firm" }] });
+    let patch = json!({ "kind": "list", "name": "names", "op": "patch", "body": body });
     let no_rules = json!({ "kind": "rule_set", "name": "join", "op": "delete" });
     let change = json!({ "request_id": "off", "why": "w", "accept": ["list_unread"], "changes": [put("flow", "join", &unscreened), no_rules, patch] });
     let done = team.ok("operator", "POST /v1/changes", &change);
@@ -294,7 +295,9 @@ fn an_edition_outlasts_a_failing_test_an_old_folder_and_a_rollback() {
 
     let of_case =
         json!({ "value": "a", "expires": "2090-01-01", "comment": "case 7 by ann: fraud" });
-    team.put(&[put("list", "blocks", &json!({ "entries": [of_case] }))]);
+    team.put(&[put("list", "blocks", &json!({ "entries": [] }))]);
+    let body = json!({ "add": [of_case] });
+    team.put(&[json!({ "kind": "list", "name": "blocks", "op": "patch", "body": body })]);
     let deletion = json!({ "kind": "list", "name": "blocks", "op": "delete" });
     let change = json!({ "request_id": "prune", "why": "w", "changes": [deletion] });
     let done = team.ok("operator", "POST /v1/changes", &change);

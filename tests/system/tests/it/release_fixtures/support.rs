@@ -254,7 +254,11 @@ pub fn wait_for_responses(node: &Node, recorded: &Json) {
     assert!(!responses.is_empty());
 
     for (path, response) in responses {
-        wait_for_response(node, path, response);
+        // The migration is a later change of each list with entries from people.
+        let newest = response["entries"][0]["revision"].as_u64();
+        let newest = newest.filter(|_| path.starts_with("/v1/history?kind=list"));
+        let cursor = newest.map(|newest| format!("&cursor={}.0", newest + 1)).unwrap_or_default();
+        wait_for_response(node, &format!("{path}{cursor}"), response);
     }
 }
 
