@@ -224,10 +224,15 @@ impl FolderSync {
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
         let export_note = files.files.get(EXPORT_FILE).cloned();
-        let text = match blocking(move || files.parse()).await? {
+        let mut text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
+        match self.hash_lists(&mut text).await {
+            Ok(()) => {}
+            Err(ApplyError { faults, retryable: true }) => return Ok(Synced::Waiting(faults)),
+            Err(ApplyError { faults, .. }) => return Ok(self.reject(fingerprint, faults)),
+        }
         self.log_remarks(&text);
         let mut harms = self.refuse_new_unread_files(&text, &why);
         let is_saved = |file: &SourceObject| self.is_saved(file);

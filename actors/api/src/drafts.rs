@@ -206,6 +206,36 @@ pub const TRY_FLAG: Typed<(), FlagTrialRequest, EvaluatedFlag> = Route::post(
 .returns("The result, or the error of the evaluation.")
 .refuses(&[422]);
 
+/// Changes of lists, with the flows and rule sets that come with them.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ListsTrialRequest {
+    /// The changes.
+    pub changes: Vec<ObjectChange>,
+}
+
+/// Lists as the cluster would store them.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ListsTrial {
+    /// The value or the patch of each list, by its name.
+    pub lists: Map<String, Json>,
+}
+
+/// The stored form of lists.
+pub const TRY_LISTS: Typed<(), ListsTrialRequest, ListsTrial> = Route::post(
+    "/v1/trials/lists",
+    "try_lists",
+    "Returns lists with their sensitive values hashed.",
+)
+.describe("It changes nothing. `verdict apply` compares a folder's lists in this form.")
+.area(Area::Changing)
+.role(Role::Editor)
+.deadline(Deadline::Activation)
+.counted_as("/v1/trials")
+.body()
+.returns("The lists.")
+.refuses(&[422]);
+
 /// A value that a person wants to add to a list.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -24,6 +24,7 @@ pub const TABLES: Tables<Automation> = Tables {
         leading::<duties::model_health::JudgeModels>(),
         leading::<duties::learning::ControlJobs>().lasting_hours(1),
         leading::<duties::erased_rows::RemoveErasedRows>().lasting_hours(1),
+        leading::<duties::list_secrets::HashListSecrets>().lasting_hours(1),
     ],
     topics: &[
         row::<learning::jobs::JobRequest>(),

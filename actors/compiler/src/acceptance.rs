@@ -19,6 +19,7 @@ pub const HARMS: &[&str] = &[
     "field_renamed",
     FILE_UNREAD,
     "flag_missing",
+    "foreign_hashes",
     "harm_proven",
     "legal_retention_shortened",
     "list_unread",

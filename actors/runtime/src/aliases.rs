@@ -59,13 +59,22 @@ impl Aliases {
         String::from_utf8(padded).ok()
     }
 
+    /// Returns whether a text has the form of an alias. A shorter text may be a client's own value.
+    pub(crate) fn is_alias(text: &str) -> bool {
+        text.strip_prefix(PREFIX).is_some_and(|alias| alias.len() > NONCE_BYTES)
+    }
+
+    /// Returns whether a longer text may contain an alias.
+    pub(crate) fn is_in(text: &str) -> bool {
+        text.contains(PREFIX)
+    }
+
     /// Returns the value for which a text stands. A text that is no alias stands for itself.
     ///
     /// # Errors
     /// The alias is cut, or is that of another field or cluster. A search would find nothing in silence.
     pub fn resolve(self, field: &str, text: &str) -> Result<String, &'static str> {
-        // A shorter text may be a client's own value.
-        match text.strip_prefix(PREFIX).filter(|alias| alias.len() > NONCE_BYTES) {
+        match text.strip_prefix(PREFIX).filter(|_| Self::is_alias(text)) {
             Some(alias) => self
                 .open(field, alias)
                 .ok_or("the alias is cut, or is that of another field or cluster"),

@@ -25,6 +25,7 @@ pub mod journals;
 pub mod labels;
 pub mod learning;
 pub mod limits;
+pub mod list_secrets;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;

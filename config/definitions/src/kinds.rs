@@ -35,7 +35,7 @@ use serde_json::Value as Json;
 use crate::Faults;
 use crate::error_messages::{parse_typed, typed_fault};
 
-pub use expression_names::{ExpressionNames, Influence};
+pub use expression_names::{ExpressionNames, Influence, ListCall};
 pub use object_id::{ObjectId, ObjectName};
 pub(crate) use ownership::OwnershipFile;
 pub use ownership::{Ownership, OwnershipPlace};

@@ -32,6 +32,8 @@ pub const ENTRIES_KEPT: &str = "entries_kept";
 pub const OLDER_EDITION: &str = "older_edition";
 /// The kind of a finding about an import of entries that a person has withdrawn.
 pub const WITHDRAWN_EDITION: &str = "withdrawn_edition";
+/// The beginning of the request id with which the leader hashes the stored values of a list.
+pub const HASHING_PREFIX: &str = "hashing-";
 
 impl PlanNote {
     fn kept(id: &ObjectId, what: &str) -> Self {

@@ -6,6 +6,7 @@
 mod changes;
 mod editions;
 mod experiments;
+mod hashed_lists;
 mod hashes;
 mod rule_texts;
 mod settings;

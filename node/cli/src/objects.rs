@@ -12,6 +12,7 @@ pub(crate) mod overwrites;
 mod plan;
 mod promotion;
 mod reversals;
+pub(crate) mod secrets;
 pub mod stale;
 mod texts;
 

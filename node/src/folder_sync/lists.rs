@@ -1,7 +1,8 @@
-//! The saved and deleted files of lists that a publisher or reviewers maintain.
+//! The files of lists that have sensitive values, or that a publisher or reviewers maintain.
 
-use verdict_cli::catalogue_dir::{FolderError, brings_edition};
+use verdict_cli::catalogue_dir::{FolderError, brings_edition, find_clear_lists, replace_list};
 use verdict_cli::merge::{WATCHED_REASON, take_edition};
+use verdict_compiler::CatalogueObjects;
 use verdict_config::catalogue::{CatalogueText, read_files};
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Faults, FromText, ObjectKind};
@@ -9,9 +10,30 @@ use verdict_consensus::lists::{is_new_edition, note_withdrawn};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
 
 use super::contents::FolderContents;
+use super::messages::located_faults;
 use super::{ApplyError, FolderSync, aside};
 
 impl FolderSync {
+    /// Gives the folder's lists the form that the catalogue stores, so that a file with clear values
+    /// equals their hashes.
+    pub(super) async fn hash_lists(&self, folder: &mut CatalogueText) -> Result<(), ApplyError> {
+        let stored = CatalogueObjects::from(&*self.runtime.log().catalogue());
+        let changes = aside(|| find_clear_lists(folder, &stored));
+        let set = ChangeSet::new("hashes", WATCHED_REASON, changes.clone());
+        let hashed =
+            self.runtime.changes().hash_secrets(set).await.map_err(|error| ApplyError {
+                faults: located_faults(folder, &changes, &error),
+                retryable: error.is_retryable(),
+            })?;
+
+        for list in hashed.changes.into_iter().filter(|change| change.kind == ObjectKind::List) {
+            if let Some(body) = list.body.and_then(|body| serde_json::from_slice(&body).ok()) {
+                replace_list(folder, &list.name, body);
+            }
+        }
+        Ok(())
+    }
+
     /// Applies the new editions of a refused folder, because a newly listed person must not wait for
     /// another file. Returns the faults of a cause outside the folder, such as no leader.
     pub(super) async fn apply_editions(&mut self) -> Result<Option<Faults>, FolderError> {

@@ -126,12 +126,14 @@ impl FolderSync {
         plan: FilePlan,
         written: &[String],
     ) -> Result<(), FolderError> {
-        let reread;
+        let mut reread;
         let after = if written.is_empty() {
             text
         } else {
             // The written files have the formatting of the writer, so they are read again.
             reread = self.read().await?.with_writes(plan, written).parse().unwrap_or_default();
+            // After a failure, the next turn finds these lists saved and equal to the catalogue's.
+            drop(self.hash_lists(&mut reread).await);
             &reread
         };
 

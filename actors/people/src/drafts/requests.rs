@@ -189,6 +189,7 @@ impl Asked<'_> {
             let changes = changes.collect::<Result<_, _>>()?;
             let mut draft =
                 ChangeDraft { why, changes, authors, comments, ..ChangeDraft::default() };
+            self.hash_secrets(&mut draft).await?;
             draft.content = content_of(&draft);
             check_scope(catalogue, self.caller, &draft)?;
             if draft.content == content {
@@ -221,6 +222,20 @@ impl Asked<'_> {
         if let Err(error) = writer.write("delete the oldest drafts".to_owned(), deletions).await {
             tracing::debug!(%error, "the oldest drafts stay until the next save");
         }
+    }
+
+    /// Replaces the sensitive values of a draft's lists, because the catalogue stores the draft too.
+    async fn hash_secrets(&self, draft: &mut ChangeDraft) -> Result<(), ClusterError> {
+        let set = ChangeSet::new(self.writer().request_id, &draft.why, changes_of(draft));
+        let set = self.runtime.changes().hash_secrets(set).await?;
+
+        draft.why = set.why;
+        for (drafted, change) in draft.changes.iter_mut().zip(set.changes) {
+            if let Some(body) = change.body.filter(|_| drafted.kind == ObjectKind::List) {
+                drafted.body = serde_json::from_slice(&body).unwrap_or_default();
+            }
+        }
+        Ok(())
     }
 
     async fn run_tests(&self, draft: &ChangeDraft) -> Result<u64, ClusterError> {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::SemaphorePermit;
-use verdict_config::definition::{RolloutAction, RolloutPhase};
+use verdict_config::definition::{ListKey, RolloutAction, RolloutPhase};
 use verdict_config::kinds::CompiledInto;
 use verdict_config::model::{ModelObject, ModelScores};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, ObjectName};
@@ -40,6 +40,7 @@ use super::regions::{concerned_regions, region_findings};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Changes;
+use crate::list_secrets::find_foreign_hashes;
 use crate::serving::ServingState;
 
 /// Timeout until an applied change is served. It exceeds the default of `windows.fill_wait_ms`.
@@ -349,6 +350,8 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.findings.extend(plans::unfinishable_plans(core, &catalogue, &change_set, &put));
         report.findings.extend(tested_rules::find(&catalogue, &change_set.changes));
         report.findings.extend(watches::forced_watch(&change_set));
+        let list_key = ListKey::new(core.log.unit_key());
+        report.findings.extend(find_foreign_hashes(list_key, &catalogue, &change_set.changes));
         report.findings.extend(watches::ended_watches(&catalogue, &change_set, &put));
         if let Some(state) = &compilation.state {
             report.findings.extend(region_findings(state, &core.placement(), &put));

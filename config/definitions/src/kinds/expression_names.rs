@@ -24,6 +24,17 @@ pub struct ExpressionNames {
     pub lookups: BTreeSet<(String, String)>,
 }
 
+/// A call of a function that reads a list.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ListCall {
+    /// The name of the list.
+    pub list: String,
+    /// Whether the function is `listed`. The others search the texts of the entries.
+    pub is_comparison: bool,
+    /// The argument after the list, if that is a plain name.
+    pub field: Option<String>,
+}
+
 #[derive(Debug, PartialEq)]
 enum Token<'text> {
     Name(&'text str),
@@ -62,6 +73,22 @@ impl ExpressionNames {
         found
     }
 
+    /// Returns the calls of an expression that read a list.
+    #[must_use]
+    pub fn list_calls(expression: &str) -> Vec<ListCall> {
+        let tokens = tokens(expression);
+        let mut calls = Vec::new();
+        for (at, pair) in tokens.windows(2).enumerate() {
+            let [Token::Name(function), Token::Sign('(')] = pair else { continue };
+            let list = text_arguments(&tokens, at).into_iter().next();
+            if let Some(list) = list.filter(|_| is_list_function(function)) {
+                let field = name_argument(&tokens[at + 1..]);
+                calls.push(ListCall { list, is_comparison: *function == "listed", field });
+            }
+        }
+        calls
+    }
+
     /// Returns the lists and tables as references.
     #[must_use]
     pub fn references(&self, path: &str) -> Vec<Reference> {
@@ -73,6 +100,23 @@ impl ExpressionNames {
         };
         self.lists.iter().map(list).chain(self.lookups.iter().map(table)).collect()
     }
+}
+
+/// Returns the last argument of a call if it is a name such as `card` or `vendor.card`, and only texts
+/// come before it.
+fn name_argument(arguments: &[Token<'_>]) -> Option<String> {
+    let is_before =
+        |token: &&Token<'_>| matches!(token, Token::Text(_) | Token::Sign('(' | ')' | ','));
+    let mut name = String::new();
+    for token in arguments.iter().skip_while(is_before) {
+        match token {
+            Token::Name(part) => name.push_str(part),
+            Token::Sign('.') => name.push('.'),
+            Token::Sign(')') => return Some(name),
+            _ => break,
+        }
+    }
+    None
 }
 
 fn is_list_function(name: &str) -> bool {

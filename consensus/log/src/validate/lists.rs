@@ -60,7 +60,8 @@ fn check_step(
         Some(Maintainer::Reviewers) => {
             let rest = "is managed by reviewers, so a whole list does not replace its entries: send \
                         a patch, as `verdict admin list add` and `remove` do";
-            (after.entries != before.entries).then(|| refuse("entries", rest))
+            let is_hashing = set.request_id.starts_with(crate::lists::HASHING_PREFIX);
+            (after.entries != before.entries && !is_hashing).then(|| refuse("entries", rest))
         }
         None if before.outside_maintainer().is_some() => {
             let rest = "would lose its maintainer: repeat `managed_by`, or set it to `folder`";

@@ -6,6 +6,7 @@ use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use super::editions::{copy_edition, copy_facts, take_edition};
+use super::hashed_lists::follow_hashing;
 use super::{FolderSide, Merged, matches};
 use crate::catalogue_dir::{exported_value, has_foreign_entries, is_applied};
 
@@ -53,6 +54,8 @@ impl FolderObject<'_> {
     ) -> Option<MergedChange> {
         let Self { id, base, file, .. } = *self;
         let present = stored(id);
+        let hashed_base = follow_hashing(id, base, file, present.as_ref());
+        let base = hashed_base.as_ref().or(base);
         if matches(base, present.as_ref()) {
             return None;
         }

@@ -10,6 +10,7 @@ use verdict_consensus::{Change, Op};
 use super::bases::{Identity, hash_path};
 use super::exported_defaults::refuse_exported_defaults;
 use super::plan::{Folder, Plan};
+use super::secrets::{hash_lists, skip_hashed_entries};
 use super::{
     ApplyArgs, editions, fetch_kinds, promotion, propose, read_catalogue, shapes_files, texts,
 };
@@ -28,7 +29,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         (None, None) => return Err(Failure::new("name a folder, or a cluster with --from")),
     };
     let files = read_catalogue(dir)?;
-    let text = read_files(&files)?;
+    let mut text = read_files(&files)?;
     let settings = FolderSettings::read(&files)?;
     let why = arguments.accepted.add_to(&settings.add_accepted(&arguments.why));
     let export_note = files.get(EXPORT_FILE).map(Vec::as_slice);
@@ -48,8 +49,11 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     let identity = Identity { name: settings.name, path_hash: hash_path(dir), export_note };
 
     let mut client = arguments.target.connect()?;
-    let folder = Folder::open(&mut client, &text, &identity, arguments, output)?;
     let mut present = fetch_kinds(&mut client, shapes_files)?;
+    let in_clear = hash_lists(&mut client, &mut text, &present)?;
+    let reason = "only an editor can hash their sensitive values";
+    skip_hashed_entries(&mut text, &in_clear, &present, reason, output);
+    let folder = Folder::open(&mut client, &text, &identity, arguments, output)?;
 
     // A publisher's edition goes alone if the rest of the folder becomes a draft, or fails.
     let mut pending = Vec::new();

@@ -15,6 +15,7 @@ use verdict_config::{ObjectId, ObjectKind};
 use super::bases::{
     Bases, ClusterState, EXPORTED, ExportNote, Identity, hash_path, outline_folder,
 };
+use super::secrets::hash_lists;
 use super::{fetch_kinds, read_catalogue, shapes_files, texts, write_schemas};
 use crate::client::HttpClient;
 use crate::connect::Target;
@@ -86,7 +87,8 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     std::fs::create_dir_all(&arguments.dir)
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
     let stored_files = read_catalogue(&arguments.dir)?;
-    let text = read_files(&stored_files)?;
+    let mut text = read_files(&stored_files)?;
+    hash_lists(&mut client, &mut text, &present)?;
     let mut plan = plan_files(&text, &objects)?;
     texts::plan(&mut client, &text, &objects, &mut plan, output)?;
     let written = plan.writes.len();
@@ -134,8 +136,9 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         }
         data::write_bytes(&arguments.dir.join(FOLDER_FILE), settings.as_bytes())?;
     }
-    drop((present, objects, stored_files, text));
-    note_origin(&arguments.dir, &bases, cluster, written + deleted + plan.models.len() > 0)?;
+    drop((objects, stored_files, text));
+    let hash = |folder: &mut CatalogueText| hash_lists(&mut client, folder, &present).map(drop);
+    note_origin(&arguments.dir, &bases, cluster, written + deleted + plan.models.len() > 0, hash)?;
 
     if output.is_json() {
         let (dir, models) = (&arguments.dir, plan.models.len());
@@ -226,10 +229,12 @@ fn note_origin(
     bases: &Bases,
     cluster: ClusterState,
     has_changed: bool,
+    hash_secrets: impl FnOnce(&mut CatalogueText) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let files = read_catalogue(dir)?;
-    let objects = outline_folder(&read_files(&files)?);
-    let note = bases.note_export(cluster, objects);
+    let mut folder = read_files(&files)?;
+    hash_secrets(&mut folder)?;
+    let note = bases.note_export(cluster, outline_folder(&folder));
 
     let earlier = files.get(EXPORT_FILE).and_then(|bytes| ExportNote::parse(bytes));
     let is_known = earlier.is_some_and(|earlier| {

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use verdict_api::{GET_SESSION, LIST_OBJECTS, ObjectListParameters, STATUS};
 use verdict_config::catalogue::{CatalogueText, SourceObject, plan_files, read_files};
-use verdict_config::definition::RolloutState;
+use verdict_config::definition::{ListKey, RolloutState};
 use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
 use verdict_consensus::{Change, Op};
 
@@ -20,6 +20,7 @@ use super::applying::{report_drift, report_no_changes, send};
 use super::bases::Identity;
 use super::exporting::{fetch_model, record_export};
 use super::plan::Folder;
+use super::secrets::{hash_lists, skip_hashed_entries};
 use super::{ApplyArgs, fetch_kinds, shapes_files, texts};
 use crate::admin::{changes, models};
 use crate::catalogue_dir::{self, PresentObject, killed_variant};
@@ -237,7 +238,15 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     if objects.is_empty() {
         return Err(Failure::new(format!("{origin} has nothing to promote: check --from")));
     }
-    let text = as_folder(&mut source, objects, output)?;
+    let has_hashes = |(id, body): &(&ObjectId, &Json)| {
+        id.kind == ObjectKind::List && ListKey::is_in(&body["entries"].to_string())
+    };
+    let hashed: Vec<ObjectId> =
+        objects.iter().filter(has_hashes).map(|(id, _)| id.clone()).collect();
+    let mut text = as_folder(&mut source, objects, output)?;
+    let reason = "each cluster has its own hashes, so apply the list's file to both";
+    skip_hashed_entries(&mut text, &hashed, &present, reason, output);
+    hash_lists(&mut target, &mut text, &present)?;
     let identity = Identity { name: Some(name), ..Identity::default() };
     let folder = Folder::open(&mut target, &text, &identity, arguments, output)?;
     let mut plan = folder.plan(&mut target, &present, arguments, output)?;

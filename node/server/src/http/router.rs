@@ -59,6 +59,7 @@ pub fn table() -> RouteTable {
         .add(&api::ASSIGN_CASE, leader::post)
         .add(&api::REOPEN_CASE, leader::post)
         .add(&api::FIND_ENTRY, cases::find_entry)
+        .add(&api::TRY_LISTS, super::trials::post_lists)
         .add(&api::RESOLVE_CASE, leader::post)
         .add(&api::SCREEN, screening::screen)
         .add(&api::LIST_SCREENINGS, screening::list)

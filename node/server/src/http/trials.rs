@@ -2,9 +2,10 @@
 
 use axum::extract::State;
 use verdict_api::{self as api, ObjectChange};
+use verdict_config::ObjectKind;
 use verdict_config::definition::FlowTest;
 use verdict_config::flags::ofrep;
-use verdict_consensus::Change;
+use verdict_consensus::{Change, ChangeSet};
 
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
 use super::keys::Caller;
@@ -45,6 +46,23 @@ pub(super) async fn post_flow(
     let trial = services.runtime.changes().try_flow(changes, body.flow, test).await;
     let trial = trial.map_err(|error| problem_of(&error))?;
     json(&api::FlowTrial { explanation: trial.explanation, ignored_windows: trial.ignored_windows })
+}
+
+/// Returns lists as the cluster would store them.
+pub(super) async fn post_lists(
+    State(services): SharedServices,
+    request: Incoming<(), api::ListsTrialRequest>,
+) -> Handled<api::ListsTrial> {
+    let caller = caller(&request)?;
+    let body: api::ListsTrialRequest = parse_value(&services, request).await?;
+    let set = ChangeSet::new("trial", "a trial", convert(&services, &caller, body.changes)?);
+    let hashed = services.runtime.changes().hash_secrets(set).await;
+    let changes = hashed.map_err(|error| problem_of(&error))?.changes;
+
+    let lists = changes.into_iter().filter(|change| change.kind == ObjectKind::List);
+    let lists =
+        lists.filter_map(|list| Some((list.name, serde_json::from_slice(&list.body?).ok()?)));
+    json(&api::ListsTrial { lists: lists.collect() })
 }
 
 /// Evaluates a flag or its draft.

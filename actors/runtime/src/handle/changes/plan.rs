@@ -17,8 +17,10 @@ use verdict_experiments::design::Design;
 use verdict_experiments::plan::check_power;
 use verdict_rules::RuleLimits;
 
+use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Changes;
+use crate::list_secrets::hash_changes;
 
 impl Changes<'_> {
     /// Returns the change set for a request, and the catalogue on which it was planned. The caller
@@ -27,6 +29,10 @@ impl Changes<'_> {
     /// # Errors
     /// `Change` for a request that has no plan, and if a plan needs a leader and there is none.
     pub async fn plan(self, intent: Intent) -> Result<(ChangeSet, Arc<Catalogue>), RuntimeError> {
+        let intent = match intent {
+            Intent::Changes(set) => Intent::Changes(self.hash_secrets(set).await?),
+            intent => intent,
+        };
         let local = self.core.log.catalogue();
         let needs_plan = intent.needs_plan(&local);
         let intent = match intent {
@@ -45,6 +51,24 @@ impl Changes<'_> {
             }
         });
         planning.await
+    }
+
+    /// Returns a change set with hashes in place of the sensitive values of its lists. Every plan begins
+    /// with this step, and a second one changes nothing.
+    ///
+    /// # Errors
+    /// `Change` for an alias that its list cannot take.
+    pub async fn hash_secrets(self, mut set: ChangeSet) -> Result<ChangeSet, RuntimeError> {
+        if !set.changes.iter().any(|change| change.kind == ObjectKind::List) {
+            return Ok(set);
+        }
+
+        let hash = move |core: &RuntimeCore| {
+            hash_changes(core.log.unit_key(), &core.log.catalogue(), &mut set)
+                .map_err(ChangeRejected::Invalid)?;
+            Ok(set)
+        };
+        self.handle.blocking("plan", hash).await
     }
 }
 

@@ -185,6 +185,8 @@ pub struct ListEntry {
 
 /// The beginning of an entry that is the hash of a text: `hash:KEY:HASH`.
 const HASH_PREFIX: &str = "hash:";
+/// A shorter value occurs in ordinary words, and names nobody.
+const HIDDEN_BYTES_MIN: usize = 4;
 
 impl ListEntry {
     fn is_blank(&self) -> bool {
@@ -195,6 +197,20 @@ impl ListEntry {
     #[must_use]
     pub fn hashed_value(key: &str, text: &str) -> String {
         format!("{HASH_PREFIX}{key}:{}", hex::encode(crate::flags::hash_unit(key, "list", text)))
+    }
+
+    /// Replaces a sensitive value in a reason or a comment, in any case of ASCII letters. The text
+    /// never grows. The state machine runs this, so the rule is fixed.
+    pub fn hide_value(text: &mut String, value: &str) {
+        let value = value.trim();
+        if !(HIDDEN_BYTES_MIN..=text.len()).contains(&value.len()) {
+            return;
+        }
+
+        let lower = text.to_ascii_lowercase();
+        for (start, _) in lower.rmatch_indices(value.to_ascii_lowercase().as_str()) {
+            text.replace_range(start..start + value.len(), "***");
+        }
     }
 
     /// Returns the key of a hashed value, or `None` for any other.

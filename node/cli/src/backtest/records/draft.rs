@@ -50,8 +50,10 @@ impl Draft {
                 if kept.len() > NAMED_MAX { ", and more" } else { "" },
             ));
         }
+        let mut text = self.text.clone();
+        crate::objects::secrets::hash_lists(client, &mut text, present)?;
         let mut puts =
-            catalogue_dir::changes(&self.text, present, false).map_err(anyhow::Error::from)?;
+            catalogue_dir::changes(&text, present, false).map_err(anyhow::Error::from)?;
         if !has_base {
             crate::objects::merge_learnt(client, &self.text, &mut puts, false, output)?;
         }

@@ -55,6 +55,12 @@ impl ListDefinition {
         self.published.is_some() && self.entries.get(0).is_some_and(has_id)
     }
 
+    /// Returns whether the entries come from a publisher, whether the list declares that or not.
+    #[must_use]
+    pub fn is_published(&self) -> bool {
+        self.managed_by.map_or_else(|| self.is_imported(), |by| by == Maintainer::Publisher)
+    }
+
     /// Computes the value of `checksum`. Files and clusters store it, so the rule is fixed.
     #[must_use]
     pub fn compute_checksum(&self) -> String {

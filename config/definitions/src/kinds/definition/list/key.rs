@@ -58,6 +58,12 @@ impl ListKey {
         ListEntry::hash_key(value).is_some_and(Self::is_secret)
     }
 
+    /// Returns whether the JSON of a list or a patch may have such a hash.
+    #[must_use]
+    pub fn is_in(text: &str) -> bool {
+        text.contains(SECRET_MARK)
+    }
+
     /// Returns the entry with this `KEY` that matches a folded text, or `None` if `KEY` names the secret
     /// of another cluster.
     #[must_use]

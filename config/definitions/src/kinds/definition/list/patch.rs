@@ -27,6 +27,9 @@ pub struct ListPatch {
     /// The entries to add.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<ListEntry>,
+    /// The ids of rows whose sensitive values the cluster replaces, each with its hash.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hash_rows: Vec<(u64, String)>,
 }
 
 /// The effect of a patch on one list. An updated entry counts as removed and added.
@@ -87,7 +90,7 @@ impl ListPatch {
     /// Returns the number of its entries, values and ids.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.add.len() + self.remove.len() + self.remove_rows.len()
+        self.add.len() + self.remove.len() + self.remove_rows.len() + self.hash_rows.len()
     }
 
     /// Computes what the patch does to some entries.

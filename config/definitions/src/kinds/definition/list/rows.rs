@@ -15,7 +15,7 @@ use smol_str::SmolStr;
 
 pub use self::patching::RowsDelta;
 use super::signature::AUTHOR;
-use super::{ListDefinition, ListEntry};
+use super::{HASH_PREFIX, ListDefinition, ListEntry};
 use crate::matching::canonical;
 use crate::{OrderedMap, TimestampMs};
 
@@ -25,6 +25,8 @@ pub const ROWS_BYTES_MAX: u64 = 128 << 20;
 const ENDED_ROWS_MAX: usize = 100_000;
 /// The most bytes of those rows.
 const ENDED_BYTES_MAX: u64 = 16 << 20;
+/// The most steps of a search for the keys of hashes. Rules take at most five keys.
+const KEY_STEPS_MAX: usize = 64;
 /// The bytes of a stored row without its texts.
 const ROW_BYTES: usize = 48;
 
@@ -198,6 +200,24 @@ impl ListRows {
         earlier
             .take_while(move |((key, _), ())| *key == end.0)
             .filter_map(|((_, id), ())| self.get(*id))
+    }
+
+    /// Returns the ids of the keys under which rows are hashed. It reads one row of each key.
+    #[must_use]
+    pub fn hash_keys(&self) -> Vec<String> {
+        let mut keys = Vec::new();
+        let mut start = HASH_PREFIX.to_owned();
+        for _ in 0..KEY_STEPS_MAX {
+            let first = self.by_value.range_by(|(value, _)| value.as_str() < start.as_str()).next();
+            let first = first.map(|((value, _), ())| value.clone());
+            let Some(value) = first.filter(|value| value.starts_with(HASH_PREFIX)) else { break };
+
+            // A semicolon sorts right after the colon that ends a key.
+            let key = ListEntry::hash_key(&value);
+            start = key.map_or_else(|| format!("{value}\0"), |key| format!("{HASH_PREFIX}{key};"));
+            keys.extend(key.map(str::to_owned));
+        }
+        keys
     }
 
     /// Returns whether a person has removed the list's own entries with exactly this value.

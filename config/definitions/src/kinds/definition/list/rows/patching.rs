@@ -56,6 +56,10 @@ impl ListRows {
             }
         }
         self.check(patch, &own)?;
+        if !patch.hash_rows.is_empty() && !is_cluster_author(&change.author) {
+            let message = "only the cluster replaces the values of rows";
+            return Err(vec![Fault::new(Code::UnknownKey, "hash_rows", message)]);
+        }
 
         let change = Arc::new(change);
         let mut next = self.clone();
@@ -77,6 +81,9 @@ impl ListRows {
                 next.hide(value, &change);
                 delta.removed.extend(entries);
             }
+        }
+        for (id, hash) in &patch.hash_rows {
+            next.hash_row(*id, hash);
         }
         for entry in &patch.add {
             next.add(entry.clone(), &change, &mut delta);
@@ -126,6 +133,30 @@ impl ListRows {
     /// Records the removal of a row.
     pub fn end_row(&mut self, row: &ListRow, change: &Arc<RowChange>) {
         self.put(ListRow { removed: Some(Arc::clone(change)), ..row.clone() });
+    }
+
+    /// Replaces the value of a row by its hash. The row keeps its author and its period.
+    fn hash_row(&mut self, id: u64, hash: &str) {
+        let Some(row) = self.get(id).cloned() else { return };
+        let hide = |text: &str| {
+            let mut text = text.to_owned();
+            ListEntry::hide_value(&mut text, &row.value);
+            text
+        };
+        let hide_reason = |change: &Arc<RowChange>| match hide(&change.why) {
+            why if why == change.why => Arc::clone(change),
+            why => Arc::new(RowChange { why, ..RowChange::clone(change) }),
+        };
+
+        let qualifiers = row.qualifiers.iter().map(|(name, cell)| (name.clone(), hide(cell)));
+        self.put(ListRow {
+            value: hash.into(),
+            comment: row.comment.as_deref().map(|comment| hide(comment).into()),
+            qualifiers: qualifiers.collect(),
+            added: hide_reason(&row.added),
+            removed: row.removed.as_ref().map(hide_reason),
+            ..ListRow::clone(&row)
+        });
     }
 
     fn hide(&mut self, value: &str, change: &Arc<RowChange>) {

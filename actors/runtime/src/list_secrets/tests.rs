@@ -1,0 +1,118 @@
+use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
+use verdict_consensus::{Author, Command, Limits, NoValidation, Propose, apply};
+
+use super::*;
+
+const UNIT_KEY: [u8; 16] = [7; 16];
+const ANNA: &str = "anna@example.com";
+
+fn put(kind: ObjectKind, name: &str, body: &Json) -> Change {
+    Change::put(kind, name, body.to_string())
+}
+
+fn patch(body: &Json) -> Change {
+    Change::patch("blocked", body.to_string())
+}
+
+fn list(values: &[&str]) -> Change {
+    let entries: Vec<Json> = values.iter().map(|value| json!({ "value": value })).collect();
+    put(ObjectKind::List, "blocked", &json!({ "entries": entries }))
+}
+
+fn readers(when: &str) -> Vec<Change> {
+    let fields = json!({ "email": { "type": "string", "sensitive": true } });
+    let flow = json!({ "flow": "pay", "unit": "email", "fields": fields, "rules": ["pay"] });
+    let tests = json!([{ "given": { "email": "Sample@example.com" }, "expect": { "hit": true } }]);
+    let rule = json!({ "id": "r", "when": when, "then": { "outcome": "block" }, "tests": tests });
+    let rules = json!({ "rule_set": "pay", "flow": "pay", "rules": [rule] });
+    vec![put(ObjectKind::Flow, "pay", &flow), put(ObjectKind::RuleSet, "pay", &rules)]
+}
+
+fn commit(catalogue: &Catalogue, author: &str, why: &str, changes: Vec<Change>) -> Catalogue {
+    let index = catalogue.revision() + 1;
+    let change_set = ChangeSet::new(index.to_string(), why, changes).normalised().unwrap();
+    let propose = Propose { change_set, author: Author::named(author), at: TimestampMs(1) };
+    apply(catalogue, &Command::Propose(propose), index, &NoValidation).unwrap().catalogue
+}
+
+fn shop(when: &str, values: &[&str]) -> Catalogue {
+    let changes = [readers(when), vec![list(values)]].concat();
+    commit(&Catalogue::new(Limits::default()), "ann", "start", changes)
+}
+
+fn hash(text: &str) -> String {
+    let key = ListKey::new(Some(UNIT_KEY));
+    key.hash(&key.id().unwrap(), text).unwrap()
+}
+
+/// Returns the reason and the body of a change as the log would get them.
+fn store(catalogue: &Catalogue, why: &str, change: Change) -> Result<(String, Json), Faults> {
+    let mut set = ChangeSet::new("r", why, vec![change]);
+    hash_changes(Some(UNIT_KEY), catalogue, &mut set)?;
+    Ok((set.why, serde_json::from_slice(set.changes[0].body.as_ref().unwrap()).unwrap()))
+}
+
+#[test]
+fn a_put_keeps_domains_samples_and_names_readable() {
+    let values = [" Anna@Example.com", "example.org", "sample@example.com"];
+    let stored_values = |when| {
+        let (_, body) = store(&shop(when, &[]), "w", list(&values)).unwrap();
+        [0, 1, 2].map(|at| body["entries"][at]["value"].as_str().unwrap().to_owned())
+    };
+
+    assert_eq!(stored_values("listed('blocked', email)"), [&*hash(ANNA), values[1], values[2]]);
+    assert_eq!(stored_values("listed('blocked', email) || keywords('blocked', email)"), values);
+    assert_eq!(stored_values("listed('other', email)"), values);
+}
+
+#[test]
+fn a_patch_takes_values_and_aliases_and_names_no_value() {
+    let catalogue = shop("listed('blocked', email)", &[&hash(ANNA)]);
+    let aliases = Aliases { unit_key: Some(UNIT_KEY) };
+
+    let added = json!({ "add": [{ "value": ANNA, "comment": "ANNA@example.com called" }] });
+    let expected = json!({ "add": [{ "value": hash(ANNA), "comment": "*** called" }] });
+    let stored = store(&catalogue, "block anna@example.com", patch(&added)).unwrap();
+    assert_eq!(stored, ("block ***".to_owned(), expected));
+
+    for text in [ANNA.to_uppercase(), aliases.of(UNIT, ANNA).unwrap(), hash(ANNA)] {
+        let sent = json!({ "remove": [text], "add": [{ "value": text }] });
+        let expected = json!({ "remove": [hash(ANNA)], "add": [{ "value": hash(ANNA) }] });
+        assert_eq!(store(&catalogue, "w", patch(&sent)).unwrap().1, expected);
+    }
+
+    let of_card = json!({ "add": [{ "value": aliases.of("card", "4711") }] });
+    let faults = store(&catalogue, "w", patch(&of_card)).unwrap_err();
+    assert_eq!(faults[0].path, "changes[0].body.add[0].value");
+}
+
+#[test]
+fn a_new_reader_has_stored_values_rows_and_removals_hashed() {
+    let catalogue = shop("true", &[ANNA, "bo@example.com"]);
+    let by_hand = json!({ "remove": [ANNA], "add": [{ "value": "cy@example.com" }] });
+    let catalogue = commit(&catalogue, "ann", "cy@example.com called", vec![patch(&by_hand)]);
+    let mut scan = ClearValueScan::default();
+    assert!(scan.find_changes(UNIT_KEY, &catalogue).is_empty());
+
+    let mut catalogue = commit(&catalogue, "ann", "w", readers("listed('blocked', email)"));
+    for _ in ["the value", "the rows"] {
+        catalogue = commit(&catalogue, "duty:lists", "w", scan.find_changes(UNIT_KEY, &catalogue));
+    }
+    assert!(scan.find_changes(UNIT_KEY, &catalogue).is_empty());
+
+    let list = catalogue.find(ObjectKind::List, "blocked").unwrap().list().unwrap();
+    let merged = catalogue.rows_of("blocked").merged(&list, TimestampMs(1));
+    let row = json!({
+        "value": hash("cy@example.com"), "comment": "*** called", "qualifiers": { "author": "ann" },
+    });
+    assert_eq!(json!(merged.entries), json!([{ "value": hash("bo@example.com") }, row]));
+}
+
+#[test]
+fn only_the_hashes_of_another_cluster_are_reported() {
+    let catalogue = shop("true", &[]);
+    let changes = [list(&[&hash(ANNA)])];
+    let count = |key| find_foreign_hashes(ListKey::new(Some(key)), &catalogue, &changes).len();
+    assert_eq!([count(UNIT_KEY), count([8; 16])], [0, 1]);
+}
