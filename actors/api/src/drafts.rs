@@ -255,7 +255,7 @@ pub struct EntryRequest {
 pub struct FoundEntry {
     /// The `value` for a patch. It is a hash if the field is sensitive, because no erasure reaches a list.
     pub value: String,
-    /// The `expected_revision` that the patch needs, if any.
+    /// Always `null`: the patch needs no `expected_revision`.
     pub expected_revision: Option<u64>,
     /// The list's entries with exactly this value or its hash.
     pub present: Vec<verdict_config::definition::ListEntry>,

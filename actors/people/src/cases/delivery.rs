@@ -445,11 +445,11 @@ async fn extend_list(
     let catalogue = cluster.log().catalogue();
     let object = catalogue.find(ObjectKind::List, name);
     let revision = object.map(|object| catalogue.last_change_of(object));
-    let Some((revision, list)) = revision.zip(catalogue.merged_list(name)) else {
+    let Some((revision, list)) = revision.zip(object.and_then(|object| object.list().ok())) else {
         let detail = format!("the list {name} has been deleted");
         return Err(ClusterError::new(Code::ObjectNotFound, detail, false));
     };
-    let (key, is_new_key) = super::entries::hash_key_of(&list.entries);
+    let key = super::entries::list_key_id(cluster)?;
     let ids_of = |case: &Case| -> Vec<DecisionId> {
         case.decisions.iter().flat_map(|id| id.parse()).collect()
     };
@@ -473,7 +473,12 @@ async fn extend_list(
         let unit = case.unit_hash.as_deref().map(|unit| (case.flow.as_str(), unit));
         values.extend(entries.into_iter().flatten().map(|value| (value, case, until, unit)));
     }
-    let present = list.entries.with_values(&values.iter().map(|it| it.0.as_str()).collect());
+    let rows = catalogue.rows_of(name);
+    let own = list.entries.with_values(&values.iter().map(|it| it.0.as_str()).collect());
+    let own = own.into_iter().map(|(_, entry)| entry).filter(|entry| !rows.hides(&entry.value));
+    let added = values.iter().flat_map(|(value, ..)| rows.with_value(value));
+    let present: Vec<ListEntry> =
+        own.chain(added.filter(|row| !row.hides).map(|row| row.to_entry())).collect();
     let mut patch = ListPatch::default();
     let mut causes = Vec::new();
     for (value, case, until, unit) in values {
@@ -482,7 +487,7 @@ async fn extend_list(
                 && (unit.is_none() || entry.listed_unit() == unit)
                 && entry.expires.is_none_or(|it| it >= *until)
         };
-        if !present.iter().map(|(_, entry)| entry).chain(&patch.add).any(lasts) {
+        if !present.iter().chain(&patch.add).any(lasts) {
             let comment = case.reviews.last().map(|review| {
                 ListEntry::comment_of_case(case.id, &review.lease.reviewer, &review.reason)
             });
@@ -499,11 +504,7 @@ async fn extend_list(
     if causes.is_empty() {
         return Ok(());
     }
-    let mut change = Change::patch(name, serde_json::to_vec(&patch).unwrap_or_default());
-    if is_new_key {
-        // Another change may bring a key.
-        change = change.expecting(revision);
-    }
+    let change = Change::patch(name, serde_json::to_vec(&patch).unwrap_or_default());
     let why = format!("resolved cases {}", causes.join(", "));
     change_list(cluster, runtime, change, revision, why).await.map(drop)
 }

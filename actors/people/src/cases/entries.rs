@@ -1,38 +1,34 @@
 //! The entries of lists that stand for sensitive values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_actors::Handle;
 use verdict_actors::aliases::UNIT;
 use verdict_api::{EntryRequest, FoundEntry};
 use verdict_cluster::ClusterError;
-use verdict_config::definition::{ListEntries, ListEntry};
-use verdict_config::{Code, ObjectKind};
+use verdict_config::Code;
+use verdict_config::definition::{ListEntries, ListEntry, ListKey};
+use verdict_config::matching::canonical;
 use verdict_consensus::Log;
 use verdict_rules::lists::CodeList;
 
 use super::compute;
 use crate::People;
 
-/// Returns the key of a list's hashes, and whether it is new. Another change may then bring another one.
-pub(super) fn hash_key_of(entries: &ListEntries) -> (String, bool) {
-    let first = entries.select("hashed", |it| ListEntry::hash_key(&it.value).is_some()).next();
-    match first.as_ref().and_then(|(_, entry)| ListEntry::hash_key(&entry.value)) {
-        Some(known) => (known.to_owned(), false),
-        None => (hex::encode(rand::random::<[u8; 16]>()), true),
-    }
+/// Returns the id of the cluster's key for the hashes in lists.
+pub(super) fn list_key_id(cluster: &People) -> Result<String, ClusterError> {
+    let no_key = || ClusterError::new(Code::NoLeader, "The node has no key for lists yet.", true);
+    ListKey::new(cluster.log().unit_key()).id().ok_or_else(no_key)
 }
 
-/// Returns the entries that have a text in any case, or its hash. An old file can bring a second key.
-fn find_matching(entries: &ListEntries, text: &str) -> Vec<ListEntry> {
+/// Returns the entries that have a text in any case, or its hash. Earlier releases had other keys.
+fn find_matching(entries: &ListEntries, list_key: &ListKey, text: &str) -> Vec<ListEntry> {
     let lower = text.trim().to_lowercase();
     let mut hashes = BTreeMap::new();
     let matches = |entry: &ListEntry| match ListEntry::hash_key(&entry.value) {
         Some(key) => {
-            entry.value
-                == *hashes
-                    .entry(key.to_owned())
-                    .or_insert_with(|| CodeList::hashed_entry(key, text))
+            let compute_hash = || CodeList::keyed_entry(list_key, key, text);
+            hashes.entry(key.to_owned()).or_insert_with(compute_hash).as_ref() == Some(&entry.value)
         }
         None => entry.value.trim().to_lowercase() == lower,
     };
@@ -66,21 +62,21 @@ impl People {
         let is_hidden = field.is_sensitive() || text != asked.value;
         let form = field.normalise.map(|form| form.evaluated_by(compiled.evaluation()));
         let text = form.map(|form| form.apply(&text)).unwrap_or(text);
-        let others = form.map(|form| form.other_spellings(&text)).unwrap_or_default();
+        let mut spellings = form.map(|form| form.other_spellings(&text)).unwrap_or_default();
+        let plain = canonical(&text).into_owned();
+        spellings.extend(BTreeSet::from([text.clone(), plain.clone()]));
+
+        let list_key = ListKey::new(self.log().unit_key());
+        let hashed = CodeList::keyed_entry(&list_key, &list_key_id(self)?, &plain);
         let catalogue = self.log().catalogue();
         let finding = compute(move || {
-            let object = catalogue.find(ObjectKind::List, &asked.list)?;
             let list = catalogue.merged_list(&asked.list)?;
-            let (key, is_new) = hash_key_of(&list.entries);
-            let hashed = CodeList::hashed_entry(&key, &text);
+            let present =
+                spellings.iter().flat_map(|text| find_matching(&list.entries, &list_key, text));
             Some(FoundEntry {
-                present: others
-                    .iter()
-                    .chain([&text])
-                    .flat_map(|text| find_matching(&list.entries, text))
-                    .collect(),
-                expected_revision: (is_hidden && is_new).then(|| catalogue.last_change_of(object)),
-                value: if is_hidden { hashed } else { text },
+                present: present.collect(),
+                expected_revision: None,
+                value: if is_hidden { hashed? } else { text },
             })
         });
         finding.await?.ok_or_else(|| absent("list"))
@@ -102,6 +98,6 @@ mod tests {
         };
         let all =
             [hash("a", "other"), hash("b", "c-1"), hash("a", "C-1"), "C-1".to_owned()].map(entry);
-        assert_eq!(find_matching(&all.to_vec().into(), "c-1"), all[1..]);
+        assert_eq!(find_matching(&all.to_vec().into(), &ListKey::default(), "c-1"), all[1..]);
     }
 }

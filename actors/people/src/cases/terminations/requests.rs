@@ -12,7 +12,7 @@ use verdict_api::{
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_config::definition::{ListEntries, ListPatch, ListRows, QueueDefinition};
+use verdict_config::definition::{ListEntries, ListEntry, ListPatch, ListRows, QueueDefinition};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
@@ -27,7 +27,7 @@ use crate::case_book::Book;
 use crate::case_book::notes::Watch;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::delivery::change_list;
-use crate::cases::entries::hash_key_of;
+use crate::cases::entries::list_key_id;
 use crate::cases::upkeep::is_erased;
 use crate::cases::{compute, queue_of};
 use crate::errors::{absent, invalid};
@@ -217,13 +217,7 @@ impl Asked<'_> {
         let queue = catalogue.find(ObjectKind::Queue, &subject.queue.queue);
         check_listing(&catalogue, &list.name, queue.map_or(0, |queue| queue.revision))?;
 
-        let mut change = Change::patch(&list.name, serde_json::to_vec(patch).unwrap_or_default());
-        let (_, is_new_key) = hash_key_of(&list.entries);
-        if is_new_key && !patch.add.is_empty() {
-            // Another change may bring a key.
-            change = change.expecting(list.revision);
-        }
-
+        let change = Change::patch(&list.name, serde_json::to_vec(patch).unwrap_or_default());
         let revision = change_list(self.cluster, self.runtime, change, list.revision, why).await?;
         drop(self.runtime.wait_for_revision(revision, EFFECT_TIMEOUT).await);
         Ok(())
@@ -271,8 +265,7 @@ impl Asked<'_> {
         let mut termination = self.plan_termination(&subject, &request).await?;
 
         let list = termination.list.as_deref().map(|name| self.stored_list(name)).transpose()?;
-        let present = list.as_ref().map(|list| list.entries.clone()).unwrap_or_default();
-        let (key, _) = compute(move || hash_key_of(&present)).await?;
+        let key = list_key_id(self.cluster)?;
         let fields = subject.choose_fields(termination.list.as_deref(), &request.fields, key)?;
 
         let found = self.read_link_values(&fields, &subject).await?;
@@ -402,9 +395,16 @@ impl Asked<'_> {
         name: &str,
     ) -> Result<Option<String>, ClusterError> {
         let entries = self.stored_list(name)?.entries;
-        let (key, _) = hash_key_of(&entries);
-        let fields = subject.choose_fields(Some(name), &[], key)?;
-        let values = self.read_link_values(&fields, subject).await?.values;
+
+        // The entries of earlier releases have other keys.
+        let keys =
+            entries.iter().filter_map(|entry| Some(ListEntry::hash_key(&entry.value)?.to_owned()));
+        let keys: BTreeSet<String> = keys.collect();
+        let mut values = Vec::new();
+        for key in keys {
+            let fields = subject.choose_fields(Some(name), &[], key)?;
+            values.extend(self.read_link_values(&fields, subject).await?.values);
+        }
 
         let mut present =
             entries.with_values(&values.iter().map(|value| value.entry.as_str()).collect());

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::definition::ListKey;
 use verdict_decisions::CompiledFlow;
 use verdict_decisions::links::LinkSide;
 use verdict_experiments::event::UnitId;
@@ -31,7 +32,7 @@ pub struct LinkFields {
     pub flow: String,
     /// The fields.
     pub names: Vec<String>,
-    /// The key.
+    /// The id of the key.
     pub key: String,
 }
 
@@ -61,7 +62,14 @@ pub struct LinkPage {
 
 impl LinkFields {
     /// Returns each field with each of its hashed texts.
-    fn hash(&self, flow: &CompiledFlow, kept: &Kept, side: LinkSide) -> Vec<(&str, String)> {
+    fn hash(
+        &self,
+        core: &RuntimeCore,
+        flow: &CompiledFlow,
+        kept: &Kept,
+        side: LinkSide,
+    ) -> Vec<(&str, String)> {
+        let list_key = ListKey::new(core.log.unit_key());
         let mut entries = Vec::new();
         for name in &self.names {
             let mut texts = flow.link_texts(&kept.input, name, side);
@@ -69,9 +77,9 @@ impl LinkFields {
             if texts.is_empty() && flow.definition().unit.as_ref() == Some(name) {
                 texts.push(kept.unit.to_string());
             }
-            entries.extend(
-                texts.iter().map(|text| (name.as_str(), CodeList::hashed_entry(&self.key, text))),
-            );
+            let hashes =
+                texts.iter().filter_map(|text| CodeList::keyed_entry(&list_key, &self.key, text));
+            entries.extend(hashes.map(|hash| (name.as_str(), hash)));
         }
         entries
     }
@@ -124,7 +132,7 @@ fn read_unit(
             break;
         }
         let Some(kept) = found.read(core, hit.rank.place)? else { continue };
-        for (field, entry) in fields.hash(&flow, &kept, LinkSide::Listed) {
+        for (field, entry) in fields.hash(core, &flow, &kept, LinkSide::Listed) {
             if seen.insert((field, entry.clone())) {
                 found.values.push(LinkValue { id: hit.id.0, unit, field: field.to_owned(), entry });
             }
@@ -159,7 +167,7 @@ fn scan(
         pace.rest(core.journals.own.records_written());
 
         let Some(kept) = found.read(core, place)? else { continue };
-        for (field, entry) in fields.hash(&flow, &kept, LinkSide::Sought) {
+        for (field, entry) in fields.hash(core, &flow, &kept, LinkSide::Sought) {
             if entries.contains(&entry) {
                 let unit = UnitId::new(&unit_key, &kept.unit);
                 found.values.push(LinkValue { id: row.id, unit, field: field.to_owned(), entry });
@@ -181,7 +189,7 @@ impl Records<'_> {
         let hash = move |core: &RuntimeCore, kept: Kept| {
             let flow = served(core, &kept.stored.flow)?;
             let fields = LinkFields { flow: kept.stored.flow.clone(), names, key };
-            let entries = fields.hash(&flow, &kept, LinkSide::Listed);
+            let entries = fields.hash(core, &flow, &kept, LinkSide::Listed);
             Ok(entries.into_iter().map(|(_, entry)| entry).collect())
         };
         self.with_kept(id, hash).await

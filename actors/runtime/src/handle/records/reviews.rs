@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use verdict_config::definition::ListKey;
 use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME, currency_code};
 use verdict_config::schema::{CAUSE_FIELD, NEW_HIT};
 use verdict_config::{Code, EvaluationVersion};
@@ -229,6 +230,7 @@ fn read_named(
     ids: &[u128],
     list_key: Option<&str>,
 ) -> Result<Vec<Reviewable>, RuntimeError> {
+    let secret = ListKey::new(core.log.unit_key());
     let mut all = Vec::new();
     for id in ids.iter().copied().map(DecisionId) {
         let (record, mut found) = match read(core, id) {
@@ -237,7 +239,7 @@ fn read_named(
             Ok(None) | Err(_) => continue,
         };
         let entry = list_key.zip(record.unit());
-        found.list_entry = entry.map(|(key, unit)| CodeList::hashed_entry(key, unit));
+        found.list_entry = entry.and_then(|(key, unit)| CodeList::keyed_entry(&secret, key, unit));
         found.is_reported_positive = read_reported_label(core, id, &record)?;
         all.push(found);
     }
