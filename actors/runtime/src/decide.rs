@@ -263,11 +263,11 @@ impl<'a> Decision<'a> {
         let mut session = self.served.flow.begin(BeginOptions {
             request,
             flags: &self.source.flags,
-            lists: &self.state.lists,
             region: self.core.region_in(self.state),
             id: id.to_string().into(),
             received_at: self.timing.received_at,
             revision: self.state.revision,
+            lists: &self.state.lists,
             snoozes: &[],
         })?;
         if self.served.flow.definition().control_percent().is_some()

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
+use sha2::{Digest, Sha256};
 use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{DISMISSED_FIELD, read_value};
 use verdict_config::time::DurationMs;
@@ -122,6 +123,19 @@ impl CompiledFlow {
             method.extend(self.screens().map(mark));
         }
         method
+    }
+
+    /// Returns a hash of all that a pass of monitoring reads. Other lists and rules may change during it.
+    #[must_use]
+    pub fn screening_hash(&self) -> [u8; 32] {
+        let mut hasher = Sha256::new();
+        hasher.update(self.screening_method());
+        hasher.update(serde_json::to_vec(&self.definition).unwrap_or_default());
+        for screen in self.screens() {
+            let (_, entries) = screen.definition.entries.stored_text();
+            hasher.update(entries);
+        }
+        hasher.finalize().into()
     }
 
     /// Returns whether monitoring keeps the files of units, which every member must know.

@@ -27,6 +27,7 @@ impl WatchLists {
     /// next change that the history has, or before the log's newest one.
     fn changed_at(&mut self, catalogue: &Catalogue, list: &str) -> Option<TimestampMs> {
         let revision = catalogue.find(ObjectKind::List, list)?.revision;
+        let revision = revision.max(catalogue.rows_of(list).revision());
         if let Some((_, at)) = self.changes.get(list).filter(|(known, _)| *known == revision) {
             return Some(*at);
         }

@@ -293,8 +293,14 @@ impl Pass<'_> {
         if is_change && !goes_on {
             self.save(true, None).await?;
         }
-        let scan =
-            Scan { flow: name.to_owned(), flow_hash, edited_at, baseline, from: Place::default() };
+        let screening_hash = self.flow.screening_hash();
+        let scan = Scan {
+            flow: name.to_owned(),
+            screening_hash,
+            edited_at,
+            baseline,
+            from: Place::default(),
+        };
         let due_ms = self.visit_all(scan).await?;
         self.report.finished_at = (!self.is_open).then(clock::now);
         let seen_before = TimestampMs(began_at.0 - IN_FLIGHT_MS);
@@ -495,7 +501,7 @@ impl Pass<'_> {
     fn is_served(&self) -> bool {
         let state = self.runtime.serving();
         let served = state.flows.get(&**self.flow.name());
-        served.is_some_and(|served| served.flow.content_hash() == self.flow.content_hash())
+        served.is_some_and(|served| served.flow.screening_hash() == self.flow.screening_hash())
     }
 
     /// Returns whether nodes may already find hits in a list that the report does not name. People's

@@ -46,8 +46,8 @@ pub struct Baseline {
 pub struct Scan {
     /// The flow.
     pub flow: String,
-    /// The content hash that the node must serve.
-    pub flow_hash: [u8; 32],
+    /// The [`CompiledFlow::screening_hash`] that the node must serve.
+    pub screening_hash: [u8; 32],
     /// The last revision in which people changed a screened list. The node must have it.
     pub edited_at: u64,
     /// The screening since which only entries have changed.
@@ -224,15 +224,20 @@ fn changes_since(
     cache.take_if(|(known, _)| *known != key);
     let compile = || {
         let before = core.log.catalogue().at_revision(revision).ok()?;
-        flow.changes_since(|name| before.find(ObjectKind::List, name)?.parse().ok()).map(Arc::new)
+        // An entry that people had removed then is new when it returns.
+        let read = |name: &str| {
+            let value = before.find(ObjectKind::List, name)?.list().ok()?;
+            Some(before.rows_of(name).merged(&value, before.at()))
+        };
+        flow.changes_since(read).map(Arc::new)
     };
     cache.get_or_insert_with(|| (key, compile())).1.clone()
 }
 
 fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
     let (journal, flow) = (&core.recording.journal, served(core, &scan.flow)?);
-    let is_same =
-        *flow.content_hash() == scan.flow_hash && core.serving.state().revision >= scan.edited_at;
+    let is_same = flow.screening_hash() == scan.screening_hash
+        && core.serving.state().revision >= scan.edited_at;
     let Some(unit_key) = core.log.unit_key().filter(|_| is_same) else {
         let cause = "the node serves another version of the flow";
         return Err(RuntimeError::Invalid(cause.to_owned()));
@@ -261,8 +266,9 @@ fn scan(core: &RuntimeCore, scan: &Scan) -> Result<Sightings, RuntimeError> {
                 }
                 kept => kept?,
             };
-        let outdated =
-            kept.as_ref().filter(|it| rescreens && it.record.open.flow_hash != scan.flow_hash);
+        let outdated = kept
+            .as_ref()
+            .filter(|it| rescreens && it.record.open.flow_hash != *flow.content_hash());
         // The same flow may have approved a listed party, so a file needs every record screened.
         let screened = kept.as_ref().filter(|_| rescreens);
         let glance = screened.map(|kept| {
