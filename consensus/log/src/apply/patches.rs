@@ -70,6 +70,19 @@ fn record_put(catalogue: &Catalogue, set: &ChangeSet, after: &Object) -> Option<
     (is_edition || is_large).then(|| AppliedPatch::of_import(before, after, is_edition))
 }
 
+/// Returns the history's record of a long table's put, or of a long table's or list's deletion. Like
+/// an import, such a change must not displace the history of rules.
+fn record_bulk(
+    catalogue: &Catalogue,
+    id: &ObjectId,
+    after: Option<&Object>,
+) -> Option<AppliedPatch> {
+    let is_data = matches!(id.kind, ObjectKind::List | ObjectKind::Table);
+    let before = catalogue.get(id).filter(|before| before.body.len() > WHOLE_BYTES_MAX)?;
+    let is_recorded = is_data && EntryRules::of(catalogue.version).records_tables;
+    is_recorded.then(|| AppliedPatch::of_bulk(before, after))
+}
+
 fn write(
     catalogue: &Catalogue,
     propose: &Propose,
@@ -78,7 +91,9 @@ fn write(
     at: TimestampMs,
     rows: &mut OrderedMap<ObjectId, ListRows>,
 ) -> Result<Written, Faults> {
-    let Some(body) = &change.body else { return Ok((None, None)) };
+    let Some(body) = &change.body else {
+        return Ok((None, record_bulk(catalogue, id, None).map(Arc::new)));
+    };
     let set = &propose.change_set;
     let revision = catalogue.next_revision();
     let before = catalogue.get(id);
@@ -86,7 +101,11 @@ fn write(
     if change.op == Op::Put {
         let object = Object::copied(id.clone(), body, revision);
         let is_list = id.kind == ObjectKind::List;
-        let record = is_list.then(|| record_put(catalogue, set, &object)).flatten();
+        let record = if is_list {
+            record_put(catalogue, set, &object)
+        } else {
+            record_bulk(catalogue, id, Some(&object))
+        };
         if is_list && set.restores.is_none() {
             let is_edition = record.as_ref().is_some_and(AppliedPatch::is_edition);
             let change = describe(catalogue, propose, at);

@@ -195,7 +195,7 @@ impl History {
                 version.body = None;
             }
         }
-        if entry.undo().is_some() {
+        if entry.undo().is_some() || (entry.is_import() && entry.after.is_none()) {
             self.drop_previous_result(&entry);
         }
         self.push(position, entry);

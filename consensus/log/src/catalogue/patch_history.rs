@@ -34,6 +34,12 @@ impl AppliedPatch {
         Self { body: body.to_vec(), undo }
     }
 
+    /// Creates the record of a table's put, or of a deletion, which keeps the whole value.
+    pub(crate) fn of_bulk(before: &Object, after: Option<&Object>) -> Self {
+        let undo = after.map(|after| TextUndo::between_tables(&before.body, &after.body));
+        Self { body: REPLACEMENT.to_vec(), undo }
+    }
+
     pub(crate) fn is_edition(&self) -> bool {
         self.body == EDITION
     }

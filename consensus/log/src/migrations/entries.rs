@@ -20,6 +20,8 @@ pub(crate) struct EntryRules {
     pub drops_unusable_node_ids: bool,
     /// Whether the history keeps the import of a list as a diff.
     pub records_imports: bool,
+    /// Whether long tables, and the deletions of long lists, count as imports too.
+    pub records_tables: bool,
     /// Whether a change set can be an import by its reason alone.
     pub has_unmarked_imports: bool,
     /// Whether a patch changes the rows of a list. Otherwise it changes the list's value.
@@ -34,6 +36,7 @@ impl EntryRules {
             resets_time: version >= 3,
             drops_unusable_node_ids: version >= 3,
             records_imports: version >= 13,
+            records_tables: version >= 14,
             has_unmarked_imports: version < 14,
             patches_rows: version >= 14,
         }

@@ -236,3 +236,25 @@ fn retention_drops_values_first_then_entries() {
     assert_eq!(read(&now, 8), Ok(Some(json!({ "value": 1_008 }))));
     assert_eq!(read(&now, 7).unwrap_err().code(), Code::RevisionNotRetained);
 }
+
+#[test]
+fn a_long_table_displaces_no_other_history() {
+    let table = |first: &str| {
+        let mut rows: Vec<_> = (0..20_000).map(|row| json!([format!("key-{row}")])).collect();
+        rows[0] = json!([first]);
+        json!({ "columns": ["key"], "rows": rows })
+    };
+    let put_table = |first: &str| vec![put(ObjectKind::Table, "t", &table(first))];
+    let empty = Catalogue::new(Limits { history_bytes_max: 1_000, ..Limits::default() });
+
+    let catalogue = after(&empty, "r1", vec![setting("a", 1)]);
+    let catalogue = after(&catalogue, "r2", put_table("old"));
+    let catalogue = after(&catalogue, "r3", vec![setting("a", 2)]);
+    let catalogue = after(&catalogue, "r4", put_table("new"));
+    let older = catalogue.at_revision(2).unwrap();
+    assert_eq!(body(&older, ObjectKind::Table, "t"), Some(table("old")));
+
+    let catalogue = after(&catalogue, "r5", vec![Change::delete(ObjectKind::Table, "t")]);
+    let first = catalogue.object_at(&id(ObjectKind::Setting, "a"), 1).unwrap().unwrap();
+    assert_eq!(first.json().unwrap(), json!({ "value": 1 }));
+}
