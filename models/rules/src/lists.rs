@@ -26,9 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::cell::without_point_zero;
-use verdict_config::definition::{
-    ENTRIES_MAX, ListDefinition, ListDelta, ListEntry, ListIndex, ListKey,
-};
+use verdict_config::definition::{ENTRIES_MAX, ListDefinition, ListEntry, ListKey};
 use verdict_config::matching::{Patterns, Subject};
 use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
@@ -47,8 +45,6 @@ pub const ENTRY_BYTES_MAX: usize = 1_024;
 
 /// Maximum number of public keys among the hashed entries of a list. A look-up hashes once for each.
 const HASH_KEYS_MAX: usize = 4;
-/// Maximum number of entries that leave a compiled list one by one. For more it is built again.
-const REMOVED_MAX: usize = 1_000;
 
 /// A list compiled for exact look-ups.
 #[derive(Debug, Clone)]
@@ -234,24 +230,6 @@ impl CodeList {
     }
 }
 
-impl ListIndex for CodeList {
-    /// After a fault the list is built again, which reports it.
-    fn patch(&self, delta: &ListDelta) -> Option<Arc<dyn ListIndex>> {
-        let mut list = (delta.removed.len() <= REMOVED_MAX).then(|| self.clone())?;
-        for entry in delta.removed.values() {
-            list.remove(entry)?;
-        }
-        for (position, entry) in &delta.added {
-            list.add(entry, *position).ok()?;
-        }
-        if list.has_too_many_keys() || list.entries.is_crowded() {
-            return None;
-        }
-        list.entries.sort();
-        Some(Arc::new(list))
-    }
-}
-
 fn expires_ms(entry: &ListEntry) -> i64 {
     entry.expires.map_or(i64::MAX, |expires| expires.0)
 }
@@ -313,7 +291,6 @@ fn fold_short_ascii<'b>(trimmed: &str, buffer: &'b mut [u8; 64]) -> Option<&'b s
 mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
-    use verdict_config::definition::ListPatch;
 
     use super::*;
 
@@ -450,19 +427,22 @@ mod tests {
                 1..30,
             ),
         ) {
-            let compile = |list: &_| CodeList::shared(list, None, EvaluationVersion::CURRENT, ListKey::default()).unwrap();
-            let mut definition = list(Vec::new());
+            let mut entries: Vec<ListEntry> = Vec::new();
+            let mut patched = CodeList::build(&list(Vec::new())).unwrap();
             for (text, expires, is_hashed, removes) in &steps {
                 let hashed = CodeList::hashed_entry(&"0".repeat(32), text);
                 let value = if *is_hashed { &hashed } else { text };
-                let patch = match removes {
-                    true => ListPatch { remove: vec![value.clone()], ..ListPatch::default() },
-                    false => ListPatch { add: vec![entry(value, *expires)], ..ListPatch::default() },
-                };
-                let Ok(delta) = patch.delta(&definition.entries) else { continue };
-                definition = definition.patched(&delta).0;
-                let patched = compile(&definition);
-                let built = CodeList::build(&definition).unwrap();
+                if *removes {
+                    for removed in entries.extract_if(.., |entry| entry.value == *value) {
+                        patched.remove(&removed).unwrap();
+                    }
+                } else {
+                    patched.add(&entry(value, *expires), 0).unwrap();
+                    entries.push(entry(value, *expires));
+                }
+                patched.entries.sort();
+
+                let built = CodeList::build(&list(entries.clone())).unwrap();
                 prop_assert_eq!(&patched.hash_keys, &built.hash_keys);
                 for (text, ..) in &steps {
                     for as_of in (0..4).map(TimestampMs) {

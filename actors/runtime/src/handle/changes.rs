@@ -339,7 +339,9 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let objects = CatalogueObjects::from(&*catalogue).changed(&change_set.changes);
     let serving = core.serving.state();
     let tested = change_set.changes.iter().any(affects_tests);
-    let options = CompileOptions { limits: core.options.limits, check: tested };
+    // A patch changes no flow, and no test of a rule may hold up a block.
+    let is_only_patches = change_set.changes.iter().all(|change| change.op == Op::Patch);
+    let options = CompileOptions { limits: core.options.limits, check: tested && !is_only_patches };
     let compilation = compile(&objects, Some(&serving), options);
     let mut report = compilation.report;
     report.findings.extend(withdrawn_challengers(&catalogue, &change_set));

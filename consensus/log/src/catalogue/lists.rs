@@ -87,12 +87,6 @@ impl Object {
         Self { list: ParsedList(Ok(list).into()), ..object }
     }
 
-    /// Creates the stand-in for the result of a faulty patch, so that a compilation reports the faults.
-    #[must_use]
-    pub fn faulty_list(id: ObjectId, faults: Faults) -> Self {
-        Self { list: ParsedList(Err(faults).into()), ..Self::new(id, Arc::default(), 0) }
-    }
-
     /// Returns whether the value is too long to be copied freely.
     pub(crate) fn is_long(&self) -> bool {
         self.body.len() > INLINE_BYTES_MAX
@@ -120,7 +114,7 @@ impl Object {
     ///
     /// # Errors
     /// There is no such list, the patch has faults, or the list would be too long.
-    pub fn patched(
+    pub(crate) fn patched(
         before: Option<&Arc<Self>>,
         patch: &[u8],
         revision: u64,

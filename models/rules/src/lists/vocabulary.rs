@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::{ListDefinition, ListDelta, ListIndex};
+use verdict_config::definition::ListDefinition;
 
 use super::passages::{known_share, split_words};
 use super::table::Table;
@@ -53,10 +53,4 @@ impl Vocabulary {
 
 fn fold_word(word: &str) -> String {
     if word.is_ascii() { word.to_ascii_lowercase() } else { fold_code(word) }
-}
-
-impl ListIndex for Vocabulary {
-    fn patch(&self, _: &ListDelta) -> Option<Arc<dyn ListIndex>> {
-        None
-    }
 }

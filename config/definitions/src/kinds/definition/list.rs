@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 pub use self::entries::ListEntries;
 pub use self::facts::Maintainer;
-pub use self::indexes::ListIndex;
 pub use self::key::ListKey;
 pub use self::patch::{ListDelta, ListPatch};
 pub use self::rows::{ChangedRow, ListRow, ListRows, ROWS_BYTES_MAX, RowChange, RowsDelta};
@@ -98,7 +97,7 @@ impl ListDefinition {
         serde_json::to_vec(&empty).unwrap_or_default()
     }
 
-    /// Returns the bytes that replace a long list in the hash of a flow, so that a patch needs no pass
+    /// Returns the bytes that replace a long list in the hash of a flow, so that it needs no pass
     /// over the entries. Records name that hash, so earlier versions of evaluation have none.
     #[must_use]
     pub fn digest(&self, evaluation: EvaluationVersion) -> Option<Vec<u8>> {

@@ -1,22 +1,15 @@
 //! Indexes that other crates derive from a list's entries.
 //!
-//! A list keeps each index and passes it on to its patched version. So all rules that read a list
-//! share one index, and a patch costs them no pass over the entries.
+//! A list keeps each index, so all rules that read the list share it.
 
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{ListDelta, ListEntries, ListEntry};
+use super::{ListEntries, ListEntry};
 
-/// A pure function of a list's entries that can follow a patch.
-pub trait ListIndex: Any + Send + Sync {
-    /// Returns the index of the patched list, or `None` if it must be built again.
-    fn patch(&self, delta: &ListDelta) -> Option<Arc<dyn ListIndex>>;
-}
-
-type ByName = BTreeMap<String, Arc<dyn ListIndex>>;
+type ByName = BTreeMap<String, Arc<dyn Any + Send + Sync>>;
 
 #[derive(Default)]
 pub(super) struct Indexes(Mutex<ByName>);
@@ -25,28 +18,6 @@ impl Indexes {
     fn lock(&self) -> MutexGuard<'_, ByName> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    pub fn patch(&self, delta: &ListDelta) -> Self {
-        let known = self.lock().clone().into_iter();
-        let patched = known.filter_map(|(name, index)| Some((name, index.patch(delta)?)));
-        Self(Mutex::new(patched.collect()))
-    }
-}
-
-/// The ascending positions of the entries that pass a test.
-struct Selection {
-    test: fn(&ListEntry) -> bool,
-    positions: Vec<usize>,
-}
-
-impl ListIndex for Selection {
-    fn patch(&self, delta: &ListDelta) -> Option<Arc<dyn ListIndex>> {
-        let kept = self.positions.iter().filter_map(|position| delta.new_position(*position));
-        let added = delta.added.iter().filter(|(_, entry)| (self.test)(entry));
-        let mut positions: Vec<usize> = kept.chain(added.map(|(position, _)| *position)).collect();
-        positions.sort();
-        Some(Arc::new(Self { test: self.test, positions }))
-    }
 }
 
 impl ListEntries {
@@ -54,13 +25,13 @@ impl ListEntries {
     ///
     /// # Errors
     /// Those of `build`.
-    pub fn index<T: ListIndex, E>(
+    pub fn index<T: Any + Send + Sync, E>(
         &self,
         name: &str,
         build: impl FnOnce() -> Result<T, E>,
     ) -> Result<Arc<T>, E> {
         let known = self.0.indexes.lock().get(name).cloned();
-        let known = known.and_then(|index| (index as Arc<dyn Any + Send + Sync>).downcast().ok());
+        let known = known.and_then(|index| index.downcast().ok());
         if let Some(known) = known {
             return Ok(known);
         }
@@ -77,10 +48,9 @@ impl ListEntries {
     ) -> impl Iterator<Item = (usize, ListEntry)> + '_ {
         let Ok(selection) = self.index(name, || {
             let passed = self.iter().enumerate().filter(|(_, entry)| test(entry));
-            let positions = passed.map(|(position, _)| position).collect();
-            Ok::<_, Infallible>(Selection { test, positions })
+            Ok::<Vec<usize>, Infallible>(passed.map(|(position, _)| position).collect())
         });
-        let positions = (0..selection.positions.len()).map(move |at| selection.positions[at]);
+        let positions = (0..selection.len()).map(move |at| selection[at]);
         positions.filter_map(|position| Some((position, self.get(position)?)))
     }
 }

@@ -44,12 +44,7 @@ pub struct ListDelta {
 }
 
 impl ListDelta {
-    /// Returns the new position of an entry that stays as it is.
-    pub(super) fn new_position(&self, old: usize) -> Option<usize> {
-        (!self.removed.contains_key(&old)).then(|| self.shift(old))
-    }
-
-    pub(super) fn shift(&self, old: usize) -> usize {
+    fn shift(&self, old: usize) -> usize {
         old - self.gaps.partition_point(|gap| *gap < old)
     }
 }
@@ -72,7 +67,7 @@ impl ListDefinition {
     /// Computes what a patch does to this list. Two reviewers who add one value share its entry.
     ///
     /// # Errors
-    /// Those of [`ListPatch::delta`].
+    /// The patch is empty or too long, adds a blank value, or removes an absent one.
     pub fn delta_of(&self, patch: &ListPatch) -> Result<ListDelta, Faults> {
         patch.compare(&self.entries, self.managed_by == Some(Maintainer::Reviewers))
     }
@@ -91,14 +86,6 @@ impl ListPatch {
     #[must_use]
     pub fn count(&self) -> usize {
         self.add.len() + self.remove.len() + self.remove_rows.len() + self.hash_rows.len()
-    }
-
-    /// Computes what the patch does to some entries.
-    ///
-    /// # Errors
-    /// The patch is empty or too long, adds a blank value, or removes an absent one.
-    pub fn delta(&self, entries: &ListEntries) -> Result<ListDelta, Faults> {
-        self.compare(entries, false)
     }
 
     fn compare(&self, entries: &ListEntries, is_signed: bool) -> Result<ListDelta, Faults> {

@@ -1,4 +1,4 @@
-//! The text of a patched list, joined from runs of old entries and the new ones, and the way back.
+//! The way back from a list's text to an earlier one, and the text after a patch of cluster version 13.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -162,7 +162,7 @@ impl ListDefinition {
         let old = &self.entries;
         let mut splicer = Splicer {
             old,
-            new: Packed { indexes: old.0.indexes.patch(delta), ..Packed::default() },
+            new: Packed::default(),
             pieces: vec![OPENING.into()],
             length: OPENING.len(),
             undo: TextUndo { common: OPENING.len(), parts: Vec::new() },
