@@ -35,7 +35,7 @@ use std::sync::{Arc, RwLock};
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
 use verdict_config::{ChangeRejection, Code, EvaluationVersion, Faults, ObjectKind, Schema};
-use verdict_rules::lists::ListEdits;
+use verdict_rules::list_edits::ListEdits;
 use verdict_rules::{CompiledRuleSet, FeatureSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};

@@ -45,5 +45,5 @@ pub use session::{
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};
-pub use verdict_rules::lists::{ListEdits, ListHistory};
+pub use verdict_rules::list_edits::{ListEdits, ListHistory};
 pub use verdict_rules::{MIXED_SUFFIX, WindowFunction, WindowRead};

@@ -44,7 +44,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelRow, ModelScores};
 use verdict_config::{Code, EvaluationVersion, TimestampMs, Value};
-use verdict_rules::lists::ListEdits;
+use verdict_rules::list_edits::ListEdits;
 use verdict_rules::{Bounds, WindowRead};
 
 use crate::decision::{Decision, WriteJson};

@@ -16,7 +16,7 @@ use crate::bounds::Bound;
 use crate::cost;
 use crate::expression::{AtomKind, Condition, Search, Type};
 use crate::keywords::{KeywordHits, KeywordScratch};
-use crate::lists::ListView;
+use crate::list_edits::ListView;
 use crate::resources::Resources;
 use crate::{Evaluation, FactValues, Scratch, Slot, UnknownCause};
 
@@ -280,9 +280,9 @@ impl<'a, 's> Evaluator<'a, 's> {
         for atom in &resources.list_atoms {
             let _ = self.atom(*atom);
         }
-        for screen in resources.screens() {
+        for screen in resources.screens().map(|screen| screen.with_lists_of(facts.fields)) {
             for query in screen.queries(|slot| facts.get(slot)).unwrap_or_default() {
-                view.names(&screen, &query, self.as_of, self.cache.name_scratch());
+                screen.edited(&query, self.as_of, self.cache.name_scratch());
             }
         }
     }

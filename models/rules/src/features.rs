@@ -126,7 +126,7 @@ impl FeatureSet {
     }
 
     /// Returns the ways in which the features read lists.
-    pub fn list_readers(&self) -> impl Iterator<Item = crate::lists::ListReader<'_>> {
+    pub fn list_readers(&self) -> impl Iterator<Item = crate::list_edits::ListReader<'_>> {
         self.features.iter().flat_map(|feature| feature.resources.list_readers())
     }
 

@@ -53,6 +53,7 @@
 //! ```
 
 pub mod keywords;
+pub mod list_edits;
 pub mod lists;
 pub mod names;
 pub mod tables;

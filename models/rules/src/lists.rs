@@ -11,14 +11,10 @@
 //! Keyword lists find texts inside other texts, and name lists find names with several spellings;
 //! both have their own matchers.
 
-mod edited_names;
-mod edits;
-mod history;
 mod matching;
 mod passages;
-mod readers;
+mod rows;
 mod table;
-mod view;
 mod vocabulary;
 
 use std::borrow::Cow;
@@ -31,12 +27,7 @@ use verdict_config::matching::{Patterns, Subject};
 use verdict_config::party::Party;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, NormalForm, TimestampMs};
 
-pub use self::edited_names::{NameResult, with_entries};
-pub use self::edits::ListEdits;
-pub use self::history::ListHistory;
-pub use self::readers::ListReader;
 use self::table::Table;
-pub use self::view::ListView;
 pub(crate) use self::vocabulary::Vocabulary;
 use crate::folding::{fold_code, has_single_spaces, single_spaces};
 
@@ -44,7 +35,7 @@ use crate::folding::{fold_code, has_single_spaces, single_spaces};
 pub const ENTRY_BYTES_MAX: usize = 1_024;
 
 /// Maximum number of public keys among the hashed entries of a list. A look-up hashes once for each.
-const HASH_KEYS_MAX: usize = 4;
+pub(crate) const HASH_KEYS_MAX: usize = 4;
 
 /// A list compiled for exact look-ups.
 #[derive(Debug, Clone)]
@@ -56,7 +47,7 @@ pub struct CodeList {
     patterns: Patterns,
     /// The number of networks and prefixes that ranges have added to the entries.
     range_keys: usize,
-    form: Option<NormalForm>,
+    pub(crate) form: Option<NormalForm>,
     evaluation: EvaluationVersion,
 }
 
@@ -124,7 +115,7 @@ impl CodeList {
         if faults.is_empty() { Ok(list) } else { Err(faults) }
     }
 
-    fn has_too_many_keys(&self) -> bool {
+    pub(crate) fn has_too_many_keys(&self) -> bool {
         self.hash_keys.keys().filter(|key| !ListKey::is_secret(key)).count() > HASH_KEYS_MAX
     }
 

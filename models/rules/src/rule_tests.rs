@@ -9,7 +9,7 @@ use verdict_config::definition::{Expectation, Outcome, RuleSetDefinition, RuleTe
 use verdict_config::schema::{Field, read_value};
 use verdict_config::{Code, Facts, Fault, Faults, TimestampMs, Value};
 
-use crate::lists::ListEdits;
+use crate::list_edits::ListEdits;
 use crate::syntax::{NodeKind, parse_expression_within};
 use crate::{
     CompiledRuleSet, Evaluation, EvaluationInput, Evidence, FactRead, FeatureSet, Hit, HitEffect,

@@ -7,7 +7,7 @@ use verdict_config::{Facts, TimestampMs, Value};
 
 use crate::Slot;
 use crate::expression::{AtomKind, Constant, NameCall, Term};
-use crate::lists::{ListView, NameResult, with_entries};
+use crate::list_edits::{ListView, NameResult, with_entries};
 use crate::names::{MATCH_FROM, NameList, NameQuery, NameScratch};
 pub use crate::party_hit::PartyHit;
 use crate::resources::Resources;
@@ -44,7 +44,8 @@ impl<'r> Screen<'r> {
         as_of: TimestampMs,
         scratch: &mut NameScratch,
     ) -> Option<Arc<NameResult>> {
-        self.view?.names(self, query, as_of, scratch)
+        let value = (self.definition, self.names);
+        self.view?.names(self.list, value, query, (self.threshold(), as_of), scratch)
     }
 
     /// Returns the names that people have added to the list, if the call sees any.

@@ -38,7 +38,7 @@ impl CompiledRuleSet {
     }
 
     /// Returns the ways in which the set reads lists.
-    pub fn list_readers(&self) -> impl Iterator<Item = crate::lists::ListReader<'_>> {
+    pub fn list_readers(&self) -> impl Iterator<Item = crate::list_edits::ListReader<'_>> {
         self.resources.list_readers()
     }
 

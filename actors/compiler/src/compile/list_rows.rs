@@ -2,7 +2,7 @@
 
 use verdict_config::definition::{ListDefinition, ListEntry, SNOOZE_LIST_PREFIX};
 use verdict_config::{Code, Fault, Faults, ObjectId};
-use verdict_rules::lists::ListReader;
+use verdict_rules::list_edits::ListReader;
 
 use super::Compiler;
 

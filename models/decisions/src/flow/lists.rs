@@ -5,7 +5,7 @@
 
 use std::sync::PoisonError;
 
-use verdict_rules::lists::{ListEdits, ListReader};
+use verdict_rules::list_edits::{ListEdits, ListReader};
 
 use super::CompiledFlow;
 

@@ -9,7 +9,7 @@ use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::schema::{DISMISSED_FIELD, read_value};
 use verdict_config::time::DurationMs;
 use verdict_config::{EvaluationVersion, Facts, Field, FieldType, NormalForm, TimestampMs};
-use verdict_rules::lists::ListView;
+use verdict_rules::list_edits::ListView;
 use verdict_rules::names::{NameList, NameScore, NameScratch};
 use verdict_rules::screens::{PartyHit, Screen};
 

@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue, Outcome};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Facts, TimestampMs, Value};
-use verdict_rules::lists::ListEdits;
+use verdict_rules::list_edits::ListEdits;
 use verdict_rules::{DecisionFacts, Scratch, WindowCounter, WindowFunction, WindowRead};
 
 use super::CompiledFlow;

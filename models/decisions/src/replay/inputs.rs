@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_rules::RuleMask;
-use verdict_rules::lists::ListView;
+use verdict_rules::list_edits::ListView;
 
 use super::ReplayError;
 use crate::decision::Detail;

@@ -9,7 +9,7 @@ use verdict_config::definition::{LevelThresholds, SNOOZE_LIST_PREFIX};
 use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, EvaluationVersion, Facts, FieldType, TimestampMs, Value};
-use verdict_rules::lists::ListEdits;
+use verdict_rules::list_edits::ListEdits;
 use verdict_rules::{RuleMask, WindowRead};
 
 use super::enforcement::Origin;

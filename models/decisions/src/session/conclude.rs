@@ -7,7 +7,7 @@ use verdict_config::EvaluationVersion;
 use verdict_config::definition::Outcome;
 use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
 use verdict_rules::Scratch;
-use verdict_rules::lists::ListView;
+use verdict_rules::list_edits::ListView;
 
 use super::assess::StageOutputs;
 use super::enforcement::Origin;

@@ -8,7 +8,7 @@ use verdict_config::definition::ListDefinition;
 use verdict_config::party::PARTY_CHARS_DEFAULT;
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::decision::NameHit;
-use verdict_rules::lists::{ListEdits, with_entries};
+use verdict_rules::list_edits::{ListEdits, with_entries};
 use verdict_rules::names::{NameList, NameQuery, NameScratch};
 use verdict_rules::screens::PartyHit;
 use verdict_supervision::{clock, spawn};

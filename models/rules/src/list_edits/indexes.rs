@@ -1,17 +1,15 @@
-//! People's entries and removals, indexed for the rules that read their lists.
+//! The indexes of people's entries, which all flows share.
 //!
-//! Rules are compiled against a list's value only, so a block changes no flow. The indexes here are
-//! shared by all flows. That of `listed` follows a change in constant time; those of keywords and
-//! names are built again.
+//! The index of `listed` takes each change by itself. Those of keywords and names are built again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 
 use verdict_config::Faults;
-use verdict_config::definition::{ListDefinition, ListEntry, ListRow, ListRows};
+use verdict_config::definition::{ListDefinition, ListEntry, ListRows};
 
-use super::{CodeList, Vocabulary};
 use crate::keywords::{KEYWORDS_MAX, KeywordMatcher};
+use crate::lists::{CodeList, Vocabulary};
 use crate::names::{NAMES_MAX, NameList};
 
 /// The rows that people have added to lists, at one revision. Clones share them.
@@ -190,40 +188,6 @@ impl EditedWords {
 
     pub fn vocabulary(&self, list: &EditedList, value: &ListDefinition) -> &Vocabulary {
         self.vocabulary.get_or_init(|| Vocabulary::shared(&list_of(list.all_entries(value))))
-    }
-}
-
-impl CodeList {
-    /// Returns this list, which has the rows `before`, with the rows `after` in their place.
-    fn with_changed_rows(
-        &self,
-        value: &ListDefinition,
-        before: &ListRows,
-        after: &ListRows,
-    ) -> Self {
-        let changes = after.changed_since(before);
-        let is_present = |row: &&Arc<ListRow>| row.removed.is_none();
-        let ended = changes.iter().filter_map(|change| change.before).filter(is_present);
-        let begun = changes.iter().filter_map(|change| change.after).filter(is_present);
-
-        let removals = ended.clone().chain(begun.clone()).filter(|row| row.hides);
-        let mut toggled: BTreeSet<&str> = removals.map(|row| row.value.as_str()).collect();
-        toggled.retain(|text| before.hides(text) != after.hides(text));
-        let own = if toggled.is_empty() { Vec::new() } else { value.entries.with_values(&toggled) };
-        let (hidden, restored): (Vec<_>, Vec<_>) =
-            own.into_iter().map(|(_, entry)| entry).partition(|entry| after.hides(&entry.value));
-
-        let mut list = self.clone();
-        for entry in ended.filter(|row| !row.hides).map(|row| row.to_entry()).chain(hidden) {
-            list.remove(&entry);
-        }
-        for entry in begun.filter(|row| !row.hides).map(|row| row.to_entry()).chain(restored) {
-            // An entry from the time when other rules read the list may be no code.
-            drop(list.add(&entry, 0));
-        }
-        list.entries.spread();
-        list.entries.sort();
-        list
     }
 }
 

@@ -11,13 +11,13 @@ use sha2::{Digest, Sha256};
 use verdict_config::schema::AttachedLists;
 use verdict_config::{Facts, TimestampMs};
 
-use super::edited_names::NameResult;
-use super::edits::EditedList;
-use super::{CodeList, ListEdits};
+use super::ListEdits;
+use super::indexes::EditedList;
+use super::names::{NameResult, NamesOfValue};
 use crate::keywords::{KeywordHits, KeywordScratch};
+use crate::lists::CodeList;
 use crate::names::{NameQuery, NameScratch};
 use crate::resources::Resources;
-use crate::screens::Screen;
 
 /// The result of a look-up. Records store it as JSON.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -130,25 +130,24 @@ impl ListView {
     /// asks several times, so the view also notes that there is no difference.
     pub(crate) fn names(
         &self,
-        screen: &Screen<'_>,
+        list: &str,
+        value: NamesOfValue<'_>,
         query: &NameQuery<'_>,
-        as_of: TimestampMs,
+        (from, as_of): (f64, TimestampMs),
         scratch: &mut NameScratch,
     ) -> Option<Arc<NameResult>> {
-        let edited = self.edited(screen.list);
+        let edited = self.edited(list);
         if edited.is_none() && self.results().is_empty() {
             return None;
         }
 
-        let from = screen.threshold();
         let NameQuery { name, country, identifier, countries, identifiers, .. } = *query;
         let party =
             (name, country, identifier, countries, identifiers, query.party_type, query.born);
-        let key = key_of(screen.list, "name_match", &serde_json::to_string(&(party, from)).ok()?);
+        let key = key_of(list, "name_match", &serde_json::to_string(&(party, from)).ok()?);
 
         let known = self.results().get(&key).cloned();
         let found = known.unwrap_or_else(|| {
-            let value = (screen.definition, screen.names);
             let found = edited?.search_names(value, query, (from, as_of), scratch);
             let found = found.map(|result| Found::Names(Arc::new(result)));
             self.results().insert(key, found.clone());

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use verdict_config::definition::ListDefinition;
 use verdict_config::{Code, Fault, Faults};
 
-use super::edits::build_keywords;
-use super::{CodeList, ListEdits};
+use super::ListEdits;
+use super::indexes::build_keywords;
 use crate::keywords::KEYWORDS_MAX;
+use crate::lists::{CodeList, HASH_KEYS_MAX};
 use crate::names::{NAMES_MAX, NameList};
 use crate::resources::Resources;
 
@@ -66,7 +67,7 @@ impl ListReader<'_> {
         let (faults, excess) = match self.function {
             Function::Listed(compiled) => {
                 let is_full = edited.codes(self.value, compiled).has_too_many_keys();
-                let excess = format!("{} keys of hashed entries", super::HASH_KEYS_MAX);
+                let excess = format!("{HASH_KEYS_MAX} keys of hashed entries");
                 (CodeList::build(added).err(), is_full.then_some(excess))
             }
             Function::Keywords => {

@@ -5,11 +5,11 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{ListDefinition, ListEntry};
 
 use super::ListEdits;
-use super::edits::EditedList;
+use super::indexes::EditedList;
 use crate::names::{NameGap, NameList, NameMatch, NameQuery, NameScore, NameScratch, is_only_read};
 
 /// A list's value as it is written, and as it is compiled.
-type NamesOfValue<'a> = (&'a ListDefinition, &'a NameList);
+pub(super) type NamesOfValue<'a> = (&'a ListDefinition, &'a NameList);
 
 /// The result for one name. Records store it as JSON.
 #[derive(Debug, Clone, Serialize, Deserialize)]
