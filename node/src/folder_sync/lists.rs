@@ -6,7 +6,7 @@ use verdict_compiler::CatalogueObjects;
 use verdict_config::catalogue::{CatalogueText, read_files};
 use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Faults, FromText, ObjectKind};
-use verdict_consensus::lists::{is_new_edition, note_withdrawn};
+use verdict_consensus::lists::{has_facts, is_new_edition, note_withdrawn};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
 
 use super::contents::FolderContents;
@@ -93,18 +93,19 @@ pub(super) fn keep_facts(catalogue: &Catalogue, changes: &mut Vec<Change>) {
     changes.retain_mut(|change| {
         let stored = catalogue.find(change.kind, &change.name);
         let list = stored.filter(|_| change.kind == ObjectKind::List);
-        list.is_none_or(|list| keep_in_change(change, list))
+        list.is_none_or(|list| keep_in_change(catalogue, change, list))
     });
 }
 
 /// Returns whether the change still has an effect.
-fn keep_in_change(change: &mut Change, stored: &Object) -> bool {
+fn keep_in_change(catalogue: &Catalogue, change: &mut Change, stored: &Object) -> bool {
     let Ok(present) = stored.list() else { return true };
     let Some(body) = &change.body else {
-        if present.has_facts() {
+        let is_kept = has_facts(catalogue, stored);
+        if is_kept {
             tracing::warn!(list = %change.name, "a list stays until it has `managed_by: folder`");
         }
-        return !present.has_facts();
+        return !is_kept;
     };
     let Ok(saved) = ListDefinition::from_text(body) else { return true };
 

@@ -95,7 +95,37 @@ async fn a_saved_list_keeps_a_patch_that_its_file_lacks() {
     write(&catalogue, "lists/cards.csv", "value\nold\nsaved\n");
     folder.synchronise().await.unwrap();
     let file = std::fs::read_to_string(catalogue.join("lists/cards.csv")).unwrap();
-    assert!(file.contains("saved") && file.contains("patched") && !file.contains("old"), "{file}");
+    assert_eq!(file, "value\nold\nsaved\n");
+    let list = world.handle.log().catalogue().merged_list("cards").unwrap();
+    assert_eq!(Vec::from_iter(list.entries.iter().map(|entry| entry.value)), ["saved", "patched"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_keeps_the_sensitive_values_that_the_catalogue_hashes() {
+    let world = World::start(|_| {}).await;
+    let catalogue = world.folder.path().join("catalogue");
+    let flow = "flow: mail\nrules: [mail]\nfields:\n  email: { type: string, sensitive: true }\n";
+    let rule = "{ id: known, when: 'listed(\"emails\", email)', then: { outcome: block } }";
+    write(&catalogue, "flows/mail.yaml", flow);
+    write(
+        &catalogue,
+        "rules/mail.yaml",
+        &format!("rule_set: mail\nflow: mail\nrules:\n  - {rule}\n"),
+    );
+    let mut folder = sync(&world);
+
+    for (file, count) in [("value\nann@a.example\nbo@a.example\n", 2), ("value\nbo@a.example\n", 1)]
+    {
+        write(&catalogue, "lists/emails.csv", file);
+        let synced = folder.synchronise().await.unwrap();
+        assert!(matches!(synced, Synced::Applied { .. }), "{synced:?}");
+        assert_eq!(folder.synchronise().await.unwrap(), Synced::Unchanged);
+
+        assert_eq!(std::fs::read_to_string(catalogue.join("lists/emails.csv")).unwrap(), file);
+        let list = world.handle.log().catalogue().merged_list("emails").unwrap();
+        assert_eq!(list.entries.len(), count);
+        assert!(list.entries.iter().all(|entry| entry.value.starts_with("hash:")));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

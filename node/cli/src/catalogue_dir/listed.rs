@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde_json::Value as Json;
 use verdict_config::catalogue::CatalogueText;
-use verdict_config::definition::{ListDefinition, ListEntry, Maintainer};
+use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{FromText, ObjectId, ObjectKind};
 
 use super::PresentObject;
@@ -44,10 +44,7 @@ pub fn brings_edition(file: &ListDefinition, present: &ListDefinition) -> bool {
 /// Returns the wanted list with the present entries that no file may replace, if there are any.
 #[must_use]
 pub fn hold_listed(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
-    match keep_facts(id, wanted, present) {
-        Some(kept) => serde_json::to_value(kept).ok(),
-        None => hold_hashes(id, wanted, present),
-    }
+    serde_json::to_value(keep_facts(id, wanted, present)?).ok()
 }
 
 /// Returns whether a file has no say in the entries of its list.
@@ -75,7 +72,12 @@ pub fn lacks_facts(id: &ObjectId, file: &Json, present: &Json) -> bool {
 /// Returns whether an object is a list that `--prune` must not delete.
 #[must_use]
 pub fn is_kept_list(id: &ObjectId, present: &Json) -> bool {
-    read_list(id, present).is_some_and(|list| list.has_facts())
+    read_list(id, present).is_some_and(|list| may_have_facts(&list))
+}
+
+/// The entries that reviewers have added are no part of a list's value.
+fn may_have_facts(list: &ListDefinition) -> bool {
+    list.has_facts() || list.managed_by == Some(Maintainer::Reviewers)
 }
 
 /// Removes the entries that reviewers have added to a list of theirs. They belong to one cluster.
@@ -104,7 +106,7 @@ pub fn describe_held_lists(
         let effect = match folder.objects.get(id) {
             Some(file) => describe_file(id, &file.body, &stored.body)?,
             None if prune => {
-                let list = read_list(id, &stored.body).filter(ListDefinition::has_facts)?;
+                let list = read_list(id, &stored.body).filter(may_have_facts)?;
                 let facts = list.describe_facts();
                 format!(
                     "keeps {facts}: to delete the list, apply it with `managed_by: folder` first"
@@ -129,12 +131,11 @@ fn describe_file(id: &ObjectId, wanted: &Json, present: &Json) -> Option<String>
         return (file.managed_by != kept.managed_by).then(|| advice.to_owned());
     }
 
-    if wanted["managed_by"] == "folder" && is_kept_list(id, present) {
-        let facts = read_list(id, present)?.describe_facts();
+    if wanted["managed_by"] == "folder" {
+        let facts = read_list(id, present).filter(ListDefinition::has_facts)?.describe_facts();
         return Some(format!("returns to the folder, so nothing protects {facts} any more"));
     }
-    let effect = "keeps the hashes that reviewers and Block have added";
-    hold_hashes(id, wanted, present).map(|_| effect.to_owned())
+    None
 }
 
 /// Names a file's newer edition, or its rows that a list of reviewers lacks. People append rows, so the
@@ -157,28 +158,6 @@ fn describe_ignored(file: &ListDefinition, kept: &ListDefinition) -> String {
     let named: Vec<_> =
         ignored.iter().rev().take(NAMED_MAX).map(|value| format!("{value:?}")).collect();
     format!(", and does NOT get {} of the file's rows ({})", ignored.len(), named.join(", "))
-}
-
-/// Two terminated units with one account have an entry each.
-fn identify_entry(entry: &Json) -> (Option<&str>, Option<&str>) {
-    (entry["value"].as_str(), entry["qualifiers"]["listed_unit"].as_str())
-}
-
-/// Returns the wanted list with the hashed, expiring entries that only the present one has, if any.
-fn hold_hashes(id: &ObjectId, wanted: &Json, present: &Json) -> Option<Json> {
-    let entries = wanted["entries"].as_array().filter(|_| id.kind == ObjectKind::List)?;
-    let known: HashSet<_> = entries.iter().map(identify_entry).collect();
-    let is_held = |entry: &&Json| {
-        let value = entry["value"].as_str().unwrap_or_default();
-        ListEntry::hash_key(value).is_some()
-            && !entry["expires"].is_null()
-            && !known.contains(&identify_entry(entry))
-    };
-    let mut listed = present["entries"].as_array()?.iter().filter(is_held).peekable();
-    listed.peek()?;
-    let mut held = wanted.clone();
-    held["entries"] = entries.iter().chain(listed).cloned().collect();
-    Some(held)
 }
 
 #[cfg(test)]
@@ -222,16 +201,5 @@ mod tests {
         let mut promoted = import("2026-03-03");
         drop_reviewed_entries(&id, &mut promoted);
         assert!(hold_listed(&id, &promoted, &present).is_some());
-    }
-
-    #[test]
-    fn an_old_export_keeps_each_units_entry_of_a_shared_value() {
-        let id = Change::delete(ObjectKind::List, "l").object().unwrap();
-        let value = format!("hash:{}:{}", "a".repeat(32), "b".repeat(64));
-        let entry = |unit: &str| json!({ "value": value, "expires": 1, "qualifiers": { "listed_unit": unit } });
-
-        let exported = json!({ "entries": [entry("f/1")] });
-        let present = json!({ "entries": [entry("f/1"), entry("f/2")] });
-        assert_eq!(hold_hashes(&id, &exported, &present), Some(present));
     }
 }

@@ -1,18 +1,14 @@
-//! The check for lists that others write, and that lack `managed_by` or a reader.
+//! The check for lists that people or a publisher fill, and that no rule reads.
 
 use std::collections::BTreeSet;
 
-use verdict_api::{HISTORY, HistoryFilter, Object};
+use verdict_api::{LIST_ROWS, ListRowFilter};
 use verdict_config::ObjectKind;
-use verdict_config::definition::ListEntry;
 
 use super::{Level, Report};
 use crate::Failure;
 use crate::admin::changes;
 use crate::client::{Client, call_route};
-
-/// The number of a list's newest changes in which a patch counts.
-const CHANGES_READ: u64 = 5;
 
 pub(super) fn check_lists(client: &mut dyn Client, report: &mut Report) {
     // A node in trouble should not have to send all its lists.
@@ -23,42 +19,24 @@ pub(super) fn check_lists(client: &mut dyn Client, report: &mut Report) {
 }
 
 fn add_findings(client: &mut dyn Client, report: &mut Report) -> Result<(), Failure> {
-    let queues = changes::list(client, ObjectKind::Queue)?;
-    let offered = queues.iter().filter_map(|queue| queue.body["lists"].as_array()).flatten();
-    let offered: Vec<&str> = offered.filter_map(|name| name.as_str()).collect();
-
     let read = find_read_lists(client)?;
     let warnings = report.warnings;
     for list in changes::list(client, ObjectKind::List)? {
         let name = list.name.as_str();
-        let is_managed =
-            matches!(list.body["managed_by"].as_str(), Some("publisher" | "reviewers"));
-        if is_managed && !list.body["entries"][0].is_null() && !read.contains(name) {
-            let found = format!("no rule reads the list {name}, so its entries stop nobody");
-            let remedy = "Let a rule read it, or give it `managed_by: folder` and delete it.";
-            report.add("lists", Level::Warning, &found, remedy);
+        if read.contains(name) {
+            continue;
         }
 
-        let (writer, maintainer) = if !list.body["managed_by"].is_null() {
-            continue;
-        } else if !list.body["published"].is_null() {
-            ("has a publisher's editions", "publisher")
-        } else if offered.contains(&name) || has_hashes(&list) || is_patched(client, name) {
-            ("gets single entries from people", "reviewers")
-        } else {
-            continue;
-        };
-
-        let found = format!("the list {name} {writer}, and does not say who maintains it");
-        let remedy = format!(
-            "Write `managed_by: {maintainer}` into lists/{name}.yaml, or `folder` if its file is the \
-             source, and apply it."
-        );
-        report.add("lists", Level::Warning, &found, &remedy);
+        let is_managed =
+            matches!(list.body["managed_by"].as_str(), Some("publisher" | "reviewers"));
+        if (is_managed && !list.body["entries"][0].is_null()) || has_rows(client, name)? {
+            let found = format!("no rule reads the list {name}, so its entries stop nobody");
+            report.add("lists", Level::Warning, &found, "Let a rule read it, or delete it.");
+        }
     }
 
     if report.warnings == warnings {
-        report.pass("lists", "none lacks its maintainer or its reader");
+        report.pass("lists", "none lacks its reader");
     }
     Ok(())
 }
@@ -78,18 +56,8 @@ fn find_read_lists(client: &mut dyn Client) -> Result<BTreeSet<String>, Failure>
     Ok(names)
 }
 
-fn has_hashes(list: &Object) -> bool {
-    let mut entries = list.body["entries"].as_array().into_iter().flatten();
-    entries.any(|entry| entry["value"].as_str().and_then(ListEntry::hash_key).is_some())
-}
-
-fn is_patched(client: &mut dyn Client, name: &str) -> bool {
-    let filter = HistoryFilter {
-        kind: Some(ObjectKind::List),
-        name: Some(name.to_owned()),
-        limit: Some(CHANGES_READ),
-        ..HistoryFilter::default()
-    };
-    let page = call_route(client, HISTORY.call(&filter)).and_then(|reply| reply.read());
-    page.is_ok_and(|page| page.entries.iter().any(|entry| entry.patch.is_some()))
+fn has_rows(client: &mut dyn Client, name: &str) -> Result<bool, Failure> {
+    let filter = ListRowFilter { name: name.to_owned(), ..ListRowFilter::default() };
+    let page = call_route(client, LIST_ROWS.call(&filter))?.read()?;
+    Ok(page.rows.iter().any(|row| !row.hides))
 }

@@ -28,8 +28,8 @@ use crate::case_book::notes::Watch;
 use crate::case_book::terminations::LinkSearch;
 use crate::cases::delivery::change_list;
 use crate::cases::entries::list_key_id;
-use crate::cases::upkeep::is_erased;
 use crate::cases::queue_of;
+use crate::cases::upkeep::is_erased;
 use crate::errors::{absent, invalid};
 use crate::leader_calls::{Answer, Asked, reply};
 

@@ -259,6 +259,33 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
 }
 
 #[test]
+fn a_folder_and_the_command_line_list_cards_that_no_viewer_reads() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let outcomes =
+        || ["card-a", "card-b", "card-c"].map(|card| team.pay(0, card, 1)["outcome"].take());
+    let apply = || team.text("operator", "apply folder");
+    team.text("operator", "export folder");
+    let file = team.cluster.folder.path().join("folder/lists/cards.csv");
+    std::fs::write(&file, "value\ncard-a\ncard-b\n").unwrap();
+    apply();
+    assert!(apply().contains("says already"));
+
+    std::fs::write(&file, "value\ncard-b\n").unwrap();
+    team.text("operator", "admin list add cards card-c --expires 30d");
+    team.text("editor", "admin list add cards card-c --expires 1h");
+    apply();
+    team.text("editor", "admin list remove cards --row 2");
+    assert_eq!(outcomes(), ["approve", "block", "block"]);
+
+    team.text("editor", "admin list remove cards CARD-B card-c");
+    assert_eq!(outcomes(), ["approve"; 3]);
+    let history = team.get("viewer", "/v1/history").to_string();
+    let shown = team.text("viewer", "admin list show cards --ended");
+    let read = (history + &shown).to_lowercase();
+    assert!(["card-a", "card-b", "card-c"].iter().all(|card| !read.contains(card)), "{read}");
+}
+
+#[test]
 fn a_resolution_lists_only_what_rules_look_up() {
     let team = Team::new(&["eu"], "", json!({}));
     let mut by_country = rules(100);

@@ -305,6 +305,12 @@ fn a_freeze_and_the_deletion_of_a_key_do_not_wait() {
     }
 }
 
+/// Returns the value under which the list `cards` stores a card.
+fn hash_card(team: &Team, card: &str) -> String {
+    let asked = json!({ "flow": "pay", "list": "cards", "field": "card", "value": card });
+    team.ok("editor", "POST /v1/trials/entry", &asked)["value"].as_str().unwrap().to_owned()
+}
+
 #[test]
 fn a_draft_is_published_at_its_time_unless_its_object_has_changed() {
     let team = Team::new(&["eu"], "", json!({}));
@@ -330,7 +336,8 @@ fn a_draft_is_published_at_its_time_unless_its_object_has_changed() {
     let alerts =
         eventually(|| team.get("viewer", "/v1/alerts").to_string(), |it| it.contains("draft/late"));
     assert!(!alerts.contains("called-off"), "{alerts}");
-    assert_eq!(team.get("viewer", "/v1/objects/list/cards")["body"]["entries"][0]["value"], "c");
+    let entries = team.get("viewer", "/v1/objects/list/cards")["body"]["entries"].take();
+    assert_eq!(each(&entries, "value"), json!([hash_card(&team, "c")]));
 }
 
 #[test]
@@ -417,9 +424,12 @@ fn two_drafts_that_patch_one_guarded_list_merge() {
     team.approve_and_publish("faster", &add("b"));
     team.ok("releaser", "POST /v1/drafts/waiting/publish", &waiting);
     let list = team.get("viewer", "/v1/objects/list/cards?consistency=linearizable");
-    assert_eq!(each(&list["body"]["entries"], "value"), json!(["b", "a"]));
+    assert_eq!(
+        each(&list["body"]["entries"], "value"),
+        json!([hash_card(&team, "b"), hash_card(&team, "a")])
+    );
     let history = team.get("viewer", "/v1/history?kind=list&name=cards");
-    assert_eq!(history["entries"][0]["patch"], add("a")[0]["body"]);
+    assert_eq!(history["entries"][0]["patch"], add(&hash_card(&team, "a"))[0]["body"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
+use verdict_config::definition::{ListEntry, ListKey};
 use verdict_harness::launcher::Process;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
@@ -12,6 +13,8 @@ use crate::process::{KEY, Node, VERDICT, eventually, reserve_addresses};
 pub const DAY_MS: i64 = 86_400_000;
 /// Processors round the sums of a model differently.
 const TOLERANCE: f64 = 1e-4;
+/// The lists of the fixtures that rules compare with a sensitive field.
+const SENSITIVE_LISTS: [&str; 4] = ["blocked", "cards", "emails", "terminated"];
 
 /// Runs each function with releases after the first. These have the same fixtures.
 ///
@@ -243,9 +246,27 @@ pub fn differences(path: &str, recorded: &Json, found: &Json) -> Vec<String> {
     }
 }
 
-/// Waits until a response has every recorded value.
+/// Replaces the values of a list's entries by one word if they pass a test.
+fn mask_values(mut list: Json, is_masked: fn(&str) -> bool) -> Json {
+    for entry in list["body"]["entries"].as_array_mut().into_iter().flatten() {
+        if entry["value"].as_str().is_some_and(is_masked) {
+            entry["value"] = json!("a secret hash");
+        }
+    }
+    list
+}
+
+/// Waits until a response has every recorded value, or the hash of a list's sensitive value.
 pub fn wait_for_response(node: &Node, path: &str, recorded: &Json) {
-    eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
+    let list = path.strip_prefix("/v1/objects/list/");
+    if !list.is_some_and(|name| SENSITIVE_LISTS.contains(&name)) {
+        eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
+        return;
+    }
+
+    let expected = mask_values(recorded.clone(), |value| ListEntry::hash_key(value).is_none());
+    let read = || mask_values(node.get(path).json(), ListKey::is_secret_hash);
+    eventually(|| differences(path, &expected, &read()), Vec::is_empty);
 }
 
 /// Waits for each response of an object whose fields are paths.
