@@ -134,6 +134,22 @@ function testCases({ prepare, queue, ruleSet, list, currency, countryField, toIn
     assert.deepEqual(await audit(page), []);
   });
 
+  test("an operator closes the cases that nobody works on", async () => {
+    const { decision_id } = await pay("card-7", 1);
+    const { id } = await eventually(async () => (await api(`/v1/cases?decisions=${decision_id}`)).cases[0], "the case");
+
+    const page = await open("operator", `/cases/${queue}`);
+    await button(page, "Close cases").click();
+    const dialog = page.getByRole("dialog");
+    await field(dialog, "Same reason codes as case").fill(String(id));
+    await field(dialog, "Reason").fill("card testing");
+    await dialog.getByRole("button", { name: /^Close [1-9]/ }).click();
+    await page.getByText(/^Closed \d+ cases? without a label/).waitFor();
+
+    assert.equal((await readCase(id)).reviews[0].reason, "closed");
+    assert.equal((await readCase(third)).state, "open");
+  });
+
   test("a viewer filters by a field without an index, and downloads the chargebacks", async () => {
     for (let turn = 0; turn < 12; turn++) await pay("card-8", 1, "GB");
     const { decision_id } = await pay("card-9", 1, "TV");
