@@ -135,6 +135,8 @@ class Ledger:
         self.new_device_limit = 250
         self.sanctioned: list[str] = []
         self.blocked_until: dict[str, int] = {}
+        # The ends of the blocks of stolen cards. No payment has such a card.
+        self.card_blocks: tuple[int, ...] = ()
         self.watched_merchants: set[str] = set()
         self.purpose = "Release 0."
         # For each account in the list fraud_accounts, the case that has added it.

@@ -51,7 +51,7 @@ def roll_back_everything(firm: Firm) -> None:
     team.set_device_limit(firm, 2)
 
     printed = undo_mistake(firm, f"--to={revision}")
-    expect_text("the notes of a rollback", printed, "list sanctions keeps", "list blocked_devices keeps")
+    expect_text("the notes of a rollback", printed, "list sanctions keeps")
 
 
 def roll_back_release(firm: Firm) -> None:

@@ -51,7 +51,19 @@ def check_facts(node: Node, ledger: Ledger) -> None:
     signatures = {(entry.get("qualifiers", {}).get("author"), entry.get("comment")) for entry in blocks}
     expect("the authors and reasons of the blocks", signatures, {("firm", "the risk desk") for _ in active})
 
+    check_card_blocks(node, ledger)
     eventually(lambda: check_listed_cases(node, ledger))
+
+
+def check_card_blocks(node: Node, ledger: Ledger) -> None:
+    """The list of stolen cards has each block that has not ended, and no card in clear."""
+    entries = read_list(node, "stolen_cards")["entries"]
+    expect("the cards in clear", [entry for entry in entries if not entry["value"].startswith("hash:")], [])
+
+    now = node.cluster.clock.now()
+    ends = sorted(from_text(entry["expires"]) for entry in entries)
+    active = sorted(end for end in ledger.card_blocks if end > now)
+    expect("the ends of the blocks of cards", [end for end in ends if end > now], active)
 
 
 def check_listed_cases(node: Node, ledger: Ledger) -> None:

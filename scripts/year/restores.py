@@ -130,7 +130,7 @@ def run_staging(firm: Firm, settings: str, account: str) -> None:
 
 
 def replace_configuration(firm: Firm, staging: Node) -> None:
-    """Runs the commands that replace everything. None may alter the entries of a declared list."""
+    """Runs the commands that replace everything. None may lose the entries of a publisher or of people."""
     folder = staging.folder / "catalogue"
     staging.run("export", folder)
     for kind in ("rules", "lists"):
@@ -144,6 +144,10 @@ def replace_configuration(firm: Firm, staging: Node) -> None:
     expect_text("the notes of --prune", printed, "fraud_accounts")
     is_replaced = read_limit(staging, "new_device") != firm.ledger.new_device_limit
     expect("whether a plain apply replaces the analysts' rule", is_replaced, True)
+
+    # The entries of a deleted list come back with it.
+    shutil.copytree(team.CATALOGUE / "lists", folder / "lists", dirs_exist_ok=True)
+    staging.run("apply", folder, "--no-merge")
     check_facts(staging, firm.ledger)
 
     # Production's lists move on, and a promotion must bring only its rules.

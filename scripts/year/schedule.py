@@ -9,6 +9,7 @@ from typing import ParamSpec
 from . import (
     accuracy,
     ageing,
+    blocks,
     checks,
     drafts,
     events,
@@ -64,6 +65,7 @@ def calendar_of(day: int, days: int) -> list[tuple[int, bool, Event]]:
         (6, is_after(0.4), merchants.terminate_merchant),
         (6, is_after(0.75), merchants.reinstate_merchant),
         (6, True, team.import_sanctions),
+        (6, True, blocks.plan_blocks(days)),
         (6, day == month // 2, events.rotate_secret),
         (6, day > month and day % month == month // 2, events.restart_nodes),
         (12, day % 7 == 2, team.release),

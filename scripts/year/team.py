@@ -96,7 +96,7 @@ def release(firm: Firm) -> None:
         block_devices(firm)
 
     importing.result()
-    expect_text("the notes of a merge", merging.result(), "new_device", "list sanctions keeps", "blocked_devices keeps")
+    expect_text("the notes of a merge", merging.result(), "new_device", "list sanctions keeps")
     firm.cluster.wait_for_change()
     check_policy(firm.any_node(), ledger)
 

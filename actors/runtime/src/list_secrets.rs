@@ -102,7 +102,7 @@ impl<'a> ListSecrets<'a> {
             return Ok(if self.is_hashed { self.hash(text) } else { Vec::new() });
         };
 
-        // Whoever sends an alias may not read its value, whatever shape that has.
+        // The sender of an alias may not read its value, so even a range gets a hash.
         let mut hashes = self.hash(&value);
         if hashes.is_empty() {
             hashes.extend(self.hash_text(&value));

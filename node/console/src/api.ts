@@ -161,8 +161,11 @@ export async function objects<T = null>(kind: Kind, bodies = true): Promise<Stor
   return (await get("/v1/objects/{kind}", { kind, bodies })).objects as Stored<T>[];
 }
 
-export const object = <T>(kind: Kind, name: string, at?: number): Promise<Stored<T>> =>
-  get("/v1/objects/{kind}/{name}", { kind, name, revision: at }) as Promise<Stored<T>>;
+/** Reads a stored value. That of a list lacks people's rows, which no draft may copy. */
+export function object<T>(kind: Kind, name: string, at?: number): Promise<Stored<T>> {
+  const own = kind === "list" || undefined;
+  return get("/v1/objects/{kind}/{name}", { kind, name, revision: at, own }) as Promise<Stored<T>>;
+}
 export const file = (kind: Kind, name: string, at?: number): Promise<Api["ObjectFile"]> =>
   get("/v1/files/{kind}/{name}", { kind, name, revision: at });
 

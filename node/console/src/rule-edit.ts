@@ -199,7 +199,7 @@ export async function toEdits(change: RuleChange, earlier: Edit[] = []): Promise
   };
   const createList = async (name: string): Promise<void> => {
     const edit = await open("list", name);
-    if (edit.revision === 0 && edit.after === edit.before) edit.after = { entries: [], managed_by: "reviewers" };
+    if (edit.revision === 0 && edit.after === edit.before) edit.after = { entries: [] };
   };
 
   const { parts, use } = change;

@@ -330,7 +330,7 @@ async function maintainList() {
   await api(`${draft}/publish`, { content: (await api(draft)).draft.content, emergency: "a test" });
 
   await as("editor", "/rules/list/blocked_devices");
-  await sees(page, "Reviewers maintain this list");
+  await sees(page, "Entries from people");
   await row.waitFor({ state: "detached" });
 }
 
@@ -428,6 +428,6 @@ test("the jobs of a day", async (context) => {
       "an editor is told what a trial lacks, blocks no country, and finds a short alias",
       workWithoutScope,
     );
-    await context.test("a list of reviewers names the author of an entry, and removes it", maintainList);
+    await context.test("a list names the author of an entry, and removes it", maintainList);
   }, settings);
 });

@@ -417,12 +417,16 @@ test("a changed rule and a new one of two people merge, and so do their entries 
 
   await as("cy", "/rules/list/cards");
   await cy.getByLabel("comment, row 1").fill("mine");
-  await verdict("admin", "list", "add", "cards", "theirs", "--why", "a test");
+  await verdict("admin", "list", "add", "cards", "blocked", "--why", "a test");
+  await cy.getByRole("row", { name: /^blocked/ }).waitFor();
+  const { entries } = (await api("/v1/objects/list/cards?own=true")).body;
+  const theirs = { kind: "list", name: "cards", op: "put", body: { entries: [...entries, { value: "theirs" }] } };
+  await api("/v1/changes", { request_id: randomUUID(), why: "a test", changes: [theirs] });
   await cy.getByRole("link", { name: "See their change." }).click();
   await button(cy, "Keep both changes").click();
   await confirm(cy, "Publish now", { Reason: "both" });
   await heading(cy, "History");
-  assert.match(JSON.stringify(await api("/v1/objects/list/cards?consistency=linearizable")), /mine.*theirs/);
+  assert.match(JSON.stringify(await api("/v1/objects/list/cards?consistency=linearizable")), /mine.*theirs.*blocked/);
 });
 
 test("the decisions of a recall and of a search become cases", async () => {

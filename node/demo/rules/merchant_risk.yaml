@@ -507,6 +507,9 @@ rules:
       - given: { registration_number: Z-9 }
         facts: { classification.label: "44", classification.confidence: 0.9 }
         expect: { hit: false }
+      - given: { registration_number: IE-FIN-2208 }
+        facts: { classification.label: "52", classification.confidence: 0.9 }
+        expect: { hit: false }
 
   # --- what speaks for a business -------------------------------------------------------------------
   - id: audited_licence

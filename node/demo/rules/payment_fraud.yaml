@@ -14,7 +14,7 @@ rules:
     when: listed("stolen_cards", card_id)
     then: { points: 800, outcome: block, reason: STOLEN_CARD }
     tests:
-      - { given: { card_id: TOK_STOLEN_0001 }, expect: { hit: true, outcome: block } }
+      - { given: { card_id: TOK_STOLEN_0002 }, expect: { hit: true, outcome: block } }
       - description: It was found again in January.
         given: { card_id: tok_stolen_0003 }
         as_of: 2026-01-15T00:00:00Z

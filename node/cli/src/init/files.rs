@@ -24,9 +24,6 @@ const STOP_METRICS: [&str; 5] =
 const STOP_WORDS: [&str; 4] = ["failed", "abandoned", "declined", "refused"];
 /// Maximum fields with an index and a blocklist.
 const PARTIES_MAX: usize = 8;
-const LIST_DECLARATION: &str = "\
-# The CSV file only starts the list. Change it in the console, or with `verdict admin list add`.
-managed_by: reviewers";
 
 /// Returns the files by their paths.
 pub(super) fn write(found: &Found) -> BTreeMap<String, Vec<u8>> {
@@ -47,14 +44,9 @@ pub(super) fn write(found: &Found) -> BTreeMap<String, Vec<u8>> {
         (path, text.into_bytes())
     };
     let list = |at: usize| {
-        let path = format!("lists/{}", blocklist(design, at));
-        let declaration = vec![LIST_DECLARATION.to_owned()];
-        [
-            (format!("{path}.csv"), b"value,expires,comment\n".to_vec()),
-            with_schema((format!("{path}.yaml"), "ownership", declaration)),
-        ]
+        (format!("lists/{}.csv", blocklist(design, at)), b"value,expires,comment\n".to_vec())
     };
-    files.into_iter().map(with_schema).chain(parties(design).into_iter().flat_map(list)).collect()
+    files.into_iter().map(with_schema).chain(parties(design).into_iter().map(list)).collect()
 }
 
 /// Returns the fields by which analysts search and block, the unit first.

@@ -24,7 +24,6 @@ interface Target {
   value: Named;
   rule: Rule;
 }
-// Each block has an end, because `apply` keeps only those hashes that have one.
 export const ENDS: [days: string, title: string][] = [
   ["1", "For a day"],
   ["7", "For a week"],
@@ -113,7 +112,7 @@ function BlockForm({
   const options = targets.map((it, at): [string, string] => [String(at), `${it.value.title}, in ${words(it.list)}`]);
   return (
     <Data of={entry}>
-      {({ value: listed, expected_revision, present }) => {
+      {({ value: listed, present }) => {
         const valid = present.find(isValid);
         const body = valid
           ? { remove: [...new Set(present.map((it) => it.value))] }
@@ -123,7 +122,7 @@ function BlockForm({
             key={!valid}
             verb={isAllow ? (valid ? "Stop allowing" : "Allow") : valid ? "Unblock" : "Block"}
             route="/v1/changes"
-            body={{ changes: [{ kind: "list", name: list, op: "patch", expected_revision, body }] }}
+            body={{ changes: [{ kind: "list", name: list, op: "patch", body }] }}
             words={[
               "admin",
               "list",

@@ -48,7 +48,9 @@ function Challenger({ change: { kind, name, body }, at }: { change: Change; at?:
 
 /** A change that has only the entries which it removes from a list, or adds to it. */
 function Patch({ change: { name, body } }: { change: Change }): VNode {
-  const { remove = [], add = [] } = body as { remove?: string[]; add?: unknown[] };
+  const patch = body as { remove?: string[]; remove_rows?: number[]; add?: unknown[] };
+  const { add = [], remove_rows: rows = [] } = patch;
+  const remove = [...(patch.remove ?? []), ...rows.map((id) => `the row ${id}`)];
   return (
     <Card title={`Entries of list ${name}`}>
       <Diff before={asText("list", { entries: remove })} after={asText("list", { entries: add })} />

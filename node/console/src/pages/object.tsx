@@ -12,7 +12,7 @@ import type { List, Table } from "../objects";
 import { link, objectLink, route } from "../router";
 import { Area, Badge, Card, Data, Failed, FilePicker, Heading, Note, Notes, Select } from "../ui/basics";
 import { Sheet } from "../ui/sheet";
-import { hasOutsideMaintainer, MaintainerSelect, ManagedList } from "./list";
+import { hasOutsideMaintainer, MaintainerSelect, ManagedList, PeopleRows } from "./list";
 
 type Checked = Loaded<Api["DraftCheck"] | null>;
 interface Props {
@@ -281,17 +281,24 @@ function GridEditor(props: Props & { checked: Checked }): VNode {
   const isManaged = original.kind === "list" && hasOutsideMaintainer(stored);
   return (
     <div class="aside">
-      {isManaged ? (
-        <ManagedList name={original.name} list={stored} />
-      ) : (
-        <Card>
-          {original.kind === "list" ? (
-            <ListSheet {...props} />
-          ) : (
-            <Sheet {...table} onRows={onColumns && ((rows) => onColumns(table.columns, rows))} onColumns={onColumns} />
-          )}
-        </Card>
-      )}
+      <div class="stack">
+        {isManaged ? (
+          <ManagedList name={original.name} list={stored} />
+        ) : (
+          <Card>
+            {original.kind === "list" ? (
+              <ListSheet {...props} />
+            ) : (
+              <Sheet
+                {...table}
+                onRows={onColumns && ((rows) => onColumns(table.columns, rows))}
+                onColumns={onColumns}
+              />
+            )}
+          </Card>
+        )}
+        {original.kind === "list" && original.revision > 0 && <PeopleRows name={original.name} />}
+      </div>
       <div class="stack">
         <Remarks checked={checked} of={[original]} />
         {onEdit && !isManaged && <Upload {...props} />}

@@ -1,2 +1,1 @@
-managed_by: reviewers
 purpose: Release 0.

@@ -6,7 +6,7 @@ rules:
     when: has(beneficiary_name) && name_match("sanctions", beneficiary_name) >= 0.95
     then: { outcome: block }
   - id: blocked_device
-    when: listed("blocked_devices", device_id)
+    when: listed("blocked_devices", device_id) || listed("stolen_cards", card_id)
     then: { outcome: block }
   - id: daily_spend
     when: has(account_id) && windows.account_spend_24h + amount > 900
