@@ -228,11 +228,11 @@ impl FolderSync {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
-        match self.hash_lists(&mut text).await {
-            Ok(()) => {}
+        let clear_values = match self.hash_lists(&mut text).await {
+            Ok(values) => values,
             Err(ApplyError { faults, retryable: true }) => return Ok(Synced::Waiting(faults)),
             Err(ApplyError { faults, .. }) => return Ok(self.reject(fingerprint, faults)),
-        }
+        };
         self.log_remarks(&text);
         let mut harms = self.refuse_new_unread_files(&text, &why);
         let is_saved = |file: &SourceObject| self.is_saved(file);
@@ -252,7 +252,7 @@ impl FolderSync {
         let was_refused = self.rejected.take().is_some();
         self.set_alert(false);
         let compared = of_both();
-        let written = self.write_changes(&text, &of_files).await?;
+        let written = self.write_changes(&text, &clear_values, &of_files).await?;
         aside(|| drop(text));
         self.settled = Some(compared).filter(|_| written.is_empty() && !self.is_read_only);
         Ok(match applied {

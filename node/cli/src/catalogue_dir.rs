@@ -31,7 +31,7 @@ pub use listed::{
     is_kept_list, lacks_facts,
 };
 pub(crate) use rollouts::exported_value;
-pub use secrets::{find_clear_lists, replace_list};
+pub use secrets::{ClearValues, find_clear_lists};
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};
 pub use write::write;
 

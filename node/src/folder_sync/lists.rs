@@ -1,6 +1,6 @@
 //! The files of lists that have sensitive values, or that a publisher or reviewers maintain.
 
-use verdict_cli::catalogue_dir::{FolderError, brings_edition, find_clear_lists, replace_list};
+use verdict_cli::catalogue_dir::{ClearValues, FolderError, brings_edition, find_clear_lists};
 use verdict_cli::merge::{WATCHED_REASON, take_edition};
 use verdict_compiler::CatalogueObjects;
 use verdict_config::catalogue::{CatalogueText, read_files};
@@ -16,7 +16,10 @@ use super::{ApplyError, FolderSync, aside};
 impl FolderSync {
     /// Gives the folder's lists the form that the catalogue stores, so that a file with clear values
     /// equals their hashes.
-    pub(super) async fn hash_lists(&self, folder: &mut CatalogueText) -> Result<(), ApplyError> {
+    pub(super) async fn hash_lists(
+        &self,
+        folder: &mut CatalogueText,
+    ) -> Result<ClearValues, ApplyError> {
         let stored = CatalogueObjects::from(&*self.runtime.log().catalogue());
         let changes = aside(|| find_clear_lists(folder, &stored));
         let set = ChangeSet::new("hashes", WATCHED_REASON, changes.clone());
@@ -26,12 +29,13 @@ impl FolderSync {
                 retryable: error.is_retryable(),
             })?;
 
+        let mut clear_values = ClearValues::default();
         for list in hashed.changes.into_iter().filter(|change| change.kind == ObjectKind::List) {
             if let Some(body) = list.body.and_then(|body| serde_json::from_slice(&body).ok()) {
-                replace_list(folder, &list.name, body);
+                clear_values.replace_list(folder, &list.name, body);
             }
         }
-        Ok(())
+        Ok(clear_values)
     }
 
     /// Applies the new editions of a refused folder, because a newly listed person must not wait for

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-use verdict_cli::catalogue_dir::{self, FolderError, write};
+use verdict_cli::catalogue_dir::{self, ClearValues, FolderError, write};
 use verdict_cli::merge::base_of;
 use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, plan_files};
 use verdict_config::model::sha256_hex;
@@ -22,6 +22,7 @@ impl FolderSync {
     pub(super) async fn write_changes(
         &mut self,
         text: &CatalogueText,
+        clear_values: &ClearValues,
         fingerprint: &str,
     ) -> Result<Vec<String>, FolderError> {
         let catalogue = self.runtime.log().catalogue();
@@ -29,17 +30,18 @@ impl FolderSync {
             .objects()
             .filter(|object| catalogue_dir::has_files(object.id.kind))
             .filter_map(|object| Some((object.id.clone(), object.json().ok()?)));
-        let mut plan = match aside(|| plan_files(text, &objects.collect())) {
-            Ok(plan) => plan,
-            Err(faults) => {
-                tracing::warn!(
-                    faults = faults.len(),
-                    "the catalogue cannot be written to the catalogue folder"
-                );
-                self.store_saves(&catalogue, text)?;
-                return Ok(Vec::new());
-            }
-        };
+        let mut plan =
+            match aside(|| plan_files(text, &clear_values.restore(text, &objects.collect()))) {
+                Ok(plan) => plan,
+                Err(faults) => {
+                    tracing::warn!(
+                        faults = faults.len(),
+                        "the catalogue cannot be written to the catalogue folder"
+                    );
+                    self.store_saves(&catalogue, text)?;
+                    return Ok(Vec::new());
+                }
+            };
         self.plan_texts(text, &catalogue, &mut plan);
         let mut written = Vec::new();
         // A file that was saved meanwhile must not be overwritten. Its event starts the next turn.

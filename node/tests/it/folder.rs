@@ -126,6 +126,19 @@ async fn a_file_keeps_the_sensitive_values_that_the_catalogue_hashes() {
         assert_eq!(list.entries.len(), count);
         assert!(list.entries.iter().all(|entry| entry.value.starts_with("hash:")));
     }
+
+    // An edit through the API rewrites the file, which gets no new value in clear and loses none.
+    let body = json!({ "entries": [{ "value": "bo@a.example" }, { "value": "cy@a.example" }] });
+    let change = json!({ "kind": "list", "name": "emails", "op": "put", "body": body });
+    let set = json!({ "request_id": "r1", "why": "a test", "changes": [change] });
+    assert_eq!(world.post("/v1/changes", set).await.status, 200);
+    folder.synchronise().await.unwrap();
+    let file = std::fs::read_to_string(catalogue.join("lists/emails.csv")).unwrap();
+    assert!(
+        file.contains("bo@a.example") && file.contains("hash:") && !file.contains("cy@"),
+        "{file}"
+    );
+    assert_eq!(folder.synchronise().await.unwrap(), Synced::Unchanged);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,9 @@
 //!
 //! A file may have them in clear. Only a node can hash them, and the folder is then compared in that form.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
 use serde_json::Value as Json;
 use verdict_compiler::{CatalogueObjects, ListReaders};
 use verdict_config::catalogue::CatalogueText;
@@ -35,11 +38,58 @@ pub fn find_clear_lists(folder: &CatalogueText, stored: &CatalogueObjects) -> Ve
     changes
 }
 
-/// Replaces the value that a folder has for a list.
-pub fn replace_list(folder: &mut CatalogueText, name: &str, body: Json) {
-    let kind = ObjectKind::List;
-    let id = ObjectName::new(kind, name).map(|name| ObjectId { kind, name });
-    if let Some(file) = id.ok().and_then(|id| folder.objects.get_mut(&id)) {
-        file.body = body;
+/// The values that a folder's files have in clear, by their hashes. The files may be their only copy.
+#[derive(Default)]
+pub struct ClearValues(BTreeMap<ObjectId, BTreeMap<String, Json>>);
+
+impl ClearValues {
+    /// Gives a folder the hashed form of a list, and remembers the values of its file.
+    pub fn replace_list(
+        &mut self,
+        folder: &mut CatalogueText,
+        name: &str,
+        hashed: Json,
+    ) -> Option<()> {
+        let kind = ObjectKind::List;
+        let id = ObjectId { kind, name: ObjectName::new(kind, name).ok()? };
+        let file = folder.objects.get_mut(&id)?;
+        let clear = std::mem::replace(&mut file.body, hashed);
+
+        // A value with several normal forms has several hashes, and then the positions differ.
+        let hashed = file.body["entries"].as_array()?;
+        let clear = clear["entries"].as_array().filter(|clear| clear.len() == hashed.len())?;
+        let pairs = hashed.iter().zip(clear).filter_map(|(hashed, clear)| {
+            Some((hashed["value"].as_str()?.to_owned(), clear["value"].clone()))
+        });
+        self.0.insert(id, pairs.collect());
+        Some(())
+    }
+
+    /// Returns a catalogue's objects for writing to the folder. A list whose file must change keeps the
+    /// clear values that the file has.
+    #[must_use]
+    pub fn restore<'a>(
+        &self,
+        folder: &CatalogueText,
+        objects: &'a BTreeMap<ObjectId, Json>,
+    ) -> Cow<'a, BTreeMap<ObjectId, Json>> {
+        let mut restored = Cow::Borrowed(objects);
+        for (id, values) in &self.0 {
+            let Some((file, stored)) = folder.objects.get(id).zip(objects.get(id)) else {
+                continue;
+            };
+            if file.body["entries"] == stored["entries"] {
+                continue;
+            }
+
+            let entries =
+                restored.to_mut().get_mut(id).and_then(|list| list["entries"].as_array_mut());
+            for entry in entries.into_iter().flatten() {
+                if let Some(clear) = entry["value"].as_str().and_then(|hash| values.get(hash)) {
+                    entry["value"] = clear.clone();
+                }
+            }
+        }
+        restored
     }
 }

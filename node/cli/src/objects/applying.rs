@@ -50,7 +50,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
 
     let mut client = arguments.target.connect()?;
     let mut present = fetch_kinds(&mut client, shapes_files)?;
-    let in_clear = hash_lists(&mut client, &mut text, &present)?;
+    let in_clear = hash_lists(&mut client, &mut text, &present)?.skipped;
     let reason = "only an editor can hash their sensitive values";
     skip_hashed_entries(&mut text, &in_clear, &present, reason, output);
     let folder = Folder::open(&mut client, &text, &identity, arguments, output)?;

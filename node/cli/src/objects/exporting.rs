@@ -88,8 +88,8 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
     let stored_files = read_catalogue(&arguments.dir)?;
     let mut text = read_files(&stored_files)?;
-    hash_lists(&mut client, &mut text, &present)?;
-    let mut plan = plan_files(&text, &objects)?;
+    let clear_values = hash_lists(&mut client, &mut text, &present)?.clear_values;
+    let mut plan = plan_files(&text, &clear_values.restore(&text, &objects))?;
     texts::plan(&mut client, &text, &objects, &mut plan, output)?;
     let written = plan.writes.len();
     let mut deleted = plan.deletes.len() + plan.model_deletes.len();

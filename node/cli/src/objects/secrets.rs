@@ -11,37 +11,46 @@ use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Change;
 
 use crate::Failure;
-use crate::catalogue_dir::{PresentObject, find_clear_lists, replace_list};
+use crate::catalogue_dir::{ClearValues, PresentObject, find_clear_lists};
 use crate::client::{Client, HttpClient, call_route, call_with_retries};
 use crate::output::Output;
 
-/// Gives a folder's lists the form that the cluster stores. Returns the lists that keep their clear
-/// values, because a viewer could test any guess with their hashes.
+/// The result of [`hash_lists`].
+#[derive(Default)]
+pub(crate) struct HashedLists {
+    pub clear_values: ClearValues,
+    /// The lists that keep their clear values, because a viewer could test any guess with their hashes.
+    pub skipped: Vec<ObjectId>,
+}
+
+/// Gives a folder's lists the form that the cluster stores.
 pub(crate) fn hash_lists(
     client: &mut HttpClient,
     folder: &mut CatalogueText,
     present: &BTreeMap<ObjectId, PresentObject>,
-) -> Result<Vec<ObjectId>, Failure> {
+) -> Result<HashedLists, Failure> {
     let mut stored = CatalogueObjects::default();
     for (id, object) in present.iter().filter(|(id, _)| ListReaders::can_read(id.kind)) {
         stored.put(id.clone(), object.body.to_string().into_bytes());
     }
     let changes = find_clear_lists(folder, &stored);
+    let mut result = HashedLists::default();
     if changes.is_empty() {
-        return Ok(Vec::new());
+        return Ok(result);
     }
 
     if is_viewer(client)? {
         let ids = changes.iter().filter_map(|change| change.object().ok());
-        return Ok(ids.filter(|id| id.kind == ObjectKind::List).collect());
+        result.skipped.extend(ids.filter(|id| id.kind == ObjectKind::List));
+        return Ok(result);
     }
 
     let request = ListsTrialRequest { changes: changes.into_iter().map(to_sent).collect() };
     let trial = call_with_retries(client, &TRY_LISTS.call(&()).body(&request))?.read()?;
     for (name, body) in trial.lists {
-        replace_list(folder, &name, body);
+        result.clear_values.replace_list(folder, &name, body);
     }
-    Ok(Vec::new())
+    Ok(result)
 }
 
 fn is_viewer(client: &mut dyn Client) -> Result<bool, Failure> {
