@@ -6,11 +6,12 @@ use verdict_actors::Handle;
 use verdict_actors::aliases::UNIT;
 use verdict_api::{EntryRequest, FoundEntry};
 use verdict_cluster::ClusterError;
-use verdict_config::Code;
-use verdict_config::definition::{ListEntries, ListEntry, ListKey};
+use verdict_config::definition::{ListEntries, ListEntry, ListKey, ListRows};
 use verdict_config::matching::canonical;
+use verdict_config::{Code, ObjectKind};
 use verdict_consensus::Log;
 use verdict_rules::lists::CodeList;
+use verdict_supervision::clock;
 
 use super::compute;
 use crate::People;
@@ -22,17 +23,27 @@ pub(super) fn list_key_id(cluster: &People) -> Result<String, ClusterError> {
 }
 
 /// Returns the entries that have a text in any case, or its hash. Earlier releases had other keys.
-fn find_matching(entries: &ListEntries, list_key: &ListKey, text: &str) -> Vec<ListEntry> {
+fn find_matching(
+    own: &ListEntries,
+    rows: &ListRows,
+    list_key: &ListKey,
+    text: &str,
+) -> Vec<ListEntry> {
     let lower = text.trim().to_lowercase();
     let mut hashes = BTreeMap::new();
-    let matches = |entry: &ListEntry| match ListEntry::hash_key(&entry.value) {
+    let mut matches = |value: &str| match ListEntry::hash_key(value) {
         Some(key) => {
             let compute_hash = || CodeList::keyed_entry(list_key, key, text);
-            hashes.entry(key.to_owned()).or_insert_with(compute_hash).as_ref() == Some(&entry.value)
+            hashes.entry(key.to_owned()).or_insert_with(compute_hash).as_deref() == Some(value)
         }
-        None => entry.value.trim().to_lowercase() == lower,
+        None => value.trim().to_lowercase() == lower,
     };
-    entries.iter().filter(matches).collect()
+
+    let mut found: Vec<ListEntry> =
+        own.iter().filter(|entry| matches(&entry.value) && !rows.hides(&entry.value)).collect();
+    let added = rows.active(clock::now()).filter(|row| matches(&row.value));
+    found.extend(added.map(|row| row.to_signed_entry()));
+    found
 }
 
 fn absent(what: &str) -> ClusterError {
@@ -70,9 +81,11 @@ impl People {
         let hashed = CodeList::keyed_entry(&list_key, &list_key_id(self)?, &plain);
         let catalogue = self.log().catalogue();
         let finding = compute(move || {
-            let list = catalogue.merged_list(&asked.list)?;
-            let present =
-                spellings.iter().flat_map(|text| find_matching(&list.entries, &list_key, text));
+            let list = catalogue.find(ObjectKind::List, &asked.list)?.list().ok()?;
+            let rows = catalogue.rows_of(&asked.list);
+            let present = spellings
+                .iter()
+                .flat_map(|text| find_matching(&list.entries, &rows, &list_key, text));
             Some(FoundEntry {
                 present: present.collect(),
                 expected_revision: None,
@@ -98,6 +111,9 @@ mod tests {
         };
         let all =
             [hash("a", "other"), hash("b", "c-1"), hash("a", "C-1"), "C-1".to_owned()].map(entry);
-        assert_eq!(find_matching(&all.to_vec().into(), &ListKey::default(), "c-1"), all[1..]);
+        assert_eq!(
+            find_matching(&all.to_vec().into(), &ListRows::default(), &ListKey::default(), "c-1"),
+            all[1..]
+        );
     }
 }

@@ -12,7 +12,7 @@ use verdict_api::{
 use verdict_cluster::ClusterError;
 use verdict_cluster::journals::sources;
 use verdict_cluster::reading::{AskPart, Part};
-use verdict_config::definition::{ListEntries, ListEntry, ListPatch, ListRows, QueueDefinition};
+use verdict_config::definition::{ListEntry, ListPatch, ListRows, QueueDefinition};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, NormalForm, ObjectKind, TimestampMs};
 use verdict_consensus::guards::check_listing;
@@ -55,8 +55,6 @@ struct Subject {
 struct StoredList {
     name: String,
     revision: u64,
-    /// The entries as people read them.
-    entries: ListEntries,
     rows: ListRows,
 }
 
@@ -170,13 +168,10 @@ impl Asked<'_> {
 
     fn stored_list(&self, name: &str) -> Result<StoredList, ClusterError> {
         let catalogue = self.cluster.log().catalogue();
-        let stored = catalogue.find(ObjectKind::List, name).and_then(|object| {
-            Some(StoredList {
-                name: name.to_owned(),
-                revision: catalogue.last_change_of(object),
-                entries: catalogue.merged_list(name)?.entries,
-                rows: catalogue.rows_of(name),
-            })
+        let stored = catalogue.find(ObjectKind::List, name).map(|object| StoredList {
+            name: name.to_owned(),
+            revision: catalogue.last_change_of(object),
+            rows: catalogue.rows_of(name),
         });
         stored.ok_or_else(|| absent(format!("The list {name} has been deleted.")))
     }
@@ -394,7 +389,8 @@ impl Asked<'_> {
         subject: &Subject,
         name: &str,
     ) -> Result<Option<String>, ClusterError> {
-        let entries = self.stored_list(name)?.entries;
+        let Some(list) = self.cluster.log().catalogue().merged_list(name) else { return Ok(None) };
+        let entries = list.entries;
 
         // The entries of earlier releases have other keys.
         let keys =

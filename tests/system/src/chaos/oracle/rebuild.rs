@@ -165,14 +165,8 @@ fn reported_set(entries: &[Json], expects_revisions: bool) -> Result<ChangeSet> 
         let object = object_id(entry)?;
         let before = entry["before"]["revision"].as_u64().unwrap_or(0);
         if let Some(patch) = entry.get("patch").filter(|patch| !patch.is_null()) {
-            // A resolution expects the revision if it chooses the list's key, or removes entries.
-            let listed = &entry["before"]["body"];
-            let is_first = !listed.is_null() && !listed.to_string().contains("hash:");
-            let expected_revision = (is_first || patch.get("remove").is_some()).then_some(before);
-            return Ok(Change {
-                expected_revision,
-                ..Change::patch(object.name.as_str(), patch.to_string())
-            });
+            // The cluster's own patches expect no revision.
+            return Ok(Change::patch(object.name.as_str(), patch.to_string()));
         }
         let op: Op = serde_json::from_value(entry["op"].clone())?;
         let is_dropped = op == Op::Put && entry["after"]["body"].is_null();
