@@ -154,7 +154,7 @@ impl NameList {
         let spelling = self.spellings.get(best.spelling as usize)?;
         let entry = self.entries.get(spelling.entry as usize)?;
         let mut parts = vec![NamePart {
-            kind: best.base.base.as_str(),
+            kind: best.base.base.as_str().into(),
             detail: score::describe(&tokens, &self.texts(spelling), &best.base),
             score: best.base.score,
         }];
