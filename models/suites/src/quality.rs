@@ -125,7 +125,8 @@ fn require_one_currency(data: &Scored<'_>, rows: &[usize], amount: &str) -> Resu
         let found = rows.iter().filter_map(move |row| data.table.rows[*row].get(column));
         found.map(String::as_str)
     };
-    let Some(currency) = find_mixed_currencies(&data.table.columns, amount, cells) else {
+    let columns = data.table.columns.iter().map(String::as_str);
+    let Some(currency) = find_mixed_currencies(columns, amount, cells) else {
         return Ok(());
     };
     Err(format!(

@@ -40,7 +40,7 @@ pub fn amounts(
         };
         Ok(if let ModelValue::Number(amount) = cell { Some(amount) } else { None })
     };
-    let cells: Vec<Option<f64>> = rows.iter().map(read).collect::<Result<_, _>>()?;
+    let cells: Vec<Option<f64>> = rows.iter().map(read).collect::<Result<_, LearningError>>()?;
 
     // The cells of the flow's money are in the currencies of their requests. Contexts have one currency.
     let converted: Vec<Option<f64>> = rows.iter().map(|row| row.stored.context.money).collect();

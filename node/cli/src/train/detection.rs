@@ -61,7 +61,7 @@ impl DetectionArgs {
         let mut money = self.amount.clone();
         if let Some(name) = &self.amount
             && let Some(currency) =
-                find_mixed_currencies(&table.header, name, |column| table.cells(column))
+                find_mixed_currencies(table.header.iter(), name, |column| table.cells(column))
         {
             output.warn(format!(
                 "`{currency}` has several currencies, so the report has no sums of `{name}`: give \

@@ -83,12 +83,14 @@ pub(super) fn mentions_money(name: &str) -> bool {
 /// `cells` returns the cells of the column at a position.
 #[must_use]
 pub fn find_mixed_currencies<'a, 'c, Cells: Iterator<Item = &'c str>>(
-    columns: &'a [String],
+    columns: impl Iterator<Item = &'a str>,
     money: &str,
     cells: impl FnOnce(usize) -> Cells,
 ) -> Option<&'a str> {
-    let money_position = columns.iter().position(|name| name == money)?;
-    let named = columns.iter().enumerate().filter(|(_, name)| find_currency_owner(name).is_some());
+    let columns: Vec<&str> = columns.collect();
+    let money_position = columns.iter().position(|name| *name == money)?;
+    let named =
+        columns.into_iter().enumerate().filter(|(_, name)| find_currency_owner(name).is_some());
     let (position, name) = named.min_by_key(|(position, _)| position.abs_diff(money_position))?;
 
     // A column such as `is_foreign_currency` names no currency.
@@ -115,7 +117,8 @@ mod tests {
             ("paid,is_foreign_currency\n1,true\n2,false\n", "paid", None),
         ] {
             let table = read_csv(text.as_bytes(), &CsvOptions::default()).unwrap();
-            let found = find_mixed_currencies(&table.header, money, |column| table.cells(column));
+            let found =
+                find_mixed_currencies(table.header.iter(), money, |column| table.cells(column));
             assert_eq!(found, expected, "{text}");
         }
     }
