@@ -91,7 +91,7 @@ pub(crate) fn restore_list(
         notes.push(PlanNote::kept(id, "its `managed_by`"));
     }
 
-    Ok(if restored == *wanted {
+    Ok(if earlier.is_some() && restored == *wanted {
         earlier
     } else if earlier.is_none() || restored == *present {
         newest
