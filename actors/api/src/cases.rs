@@ -255,7 +255,6 @@ pub struct Backlog {
     /// The earliest due time.
     pub first_due_at: Option<TimestampMs>,
     /// The used part of the queue's share of memory, in percent. From 100, decisions wait for their cases.
-    #[serde(default)]
     pub share_used_percent: u64,
 }
 
