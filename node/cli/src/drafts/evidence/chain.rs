@@ -63,8 +63,13 @@ fn hashes(entry: &Entry) -> [Option<ContentHash>; 2] {
     entry.to_change().map_or([None; 2], |it| [it.before, it.after].map(|it| Some(it?.hash)))
 }
 
+/// Returns whether two entries change the same thing. The rows of a list are apart from its value.
 fn is_same_object(left: &Entry, right: &Entry) -> bool {
-    (&left.kind, &left.name) == (&right.kind, &right.name)
+    (&left.kind, &left.name) == (&right.kind, &right.name) && is_of_rows(left) == is_of_rows(right)
+}
+
+fn is_of_rows(entry: &Entry) -> bool {
+    entry.to_change().is_some_and(|change| change.is_of_rows())
 }
 
 /// Returns whether an entry changes an object that people wrote.
@@ -112,7 +117,9 @@ impl<'a> Chain<'a> {
                 steps.insert(entry.revision, ("rollout", entry));
             }
             let replaced = live.extract_if(.., |it| is_same_object(it, entry)).next();
-            if replaced.is_some_and(|it| is_rollback(entry) || hashes(it)[0] == hashes(entry)[1]) {
+            // All patches of rows have the same hashes, so these show no return.
+            let returns = |old: &Entry| !is_of_rows(old) && hashes(old)[0] == hashes(entry)[1];
+            if replaced.is_some_and(|old| is_rollback(entry) || returns(old)) {
                 steps.insert(entry.revision, ("rollback", entry));
             } else if steps.contains_key(&entry.revision) && is_content(&entry) {
                 live.push(entry);

@@ -381,7 +381,7 @@ fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
     admin(&operator.key, "drafts publish back --emergency now").json();
     assert!(!has("tombola"));
     let steps = admin(&bo, &format!("evidence {revision}")).json()["steps"].take();
-    assert_eq!(each(&steps, "stage"), json!(["draft", "draft", "publication", "rollback"]));
+    assert_eq!(each(&steps, "stage"), json!(["draft", "draft", "publication"]));
 
     let run = |line: &str| {
         crate::commands::run(
