@@ -399,6 +399,14 @@ fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
     assert!(run("apply copy --as-draft folder").status.success());
     assert_eq!(admin(&bo, "drafts show folder").json()["state"], "waiting");
 
+    let published = admin(&operator.key, "drafts publish folder --emergency now").json();
+    let revision = published["revision"].as_u64().unwrap();
+    let undo = format!("rollback --to {} --object list/gambling --why mistake", revision - 1);
+    admin(&bo, &format!("{undo} --as-draft undo")).json();
+    admin(&operator.key, "drafts publish undo --emergency now").json();
+    let steps = admin(&bo, &format!("evidence {revision}")).json()["steps"].take();
+    assert_eq!(each(&steps, "stage"), json!(["draft", "publication", "rollback"]));
+
     let node = crate::process::Node::start(
         &[crate::fixture::FILES, &[("guards/g.yaml", "guard: g\nobjects: [list]\n")]].concat(),
     );
