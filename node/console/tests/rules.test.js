@@ -121,9 +121,9 @@ describe("on the demo", () => {
     await confirm(page, "Block", { fill: giveReason });
 
     await edit("/rules/list/stolen_cards");
-    await page.getByLabel("Filter").fill("tok_other");
+    await page.getByLabel("Find an entry").fill("tok_other");
     await page.getByText("No entry.").waitFor();
-    await page.getByLabel("Filter").fill("tok_lost");
+    await page.getByLabel("Find an entry").fill("tok_lost");
     await page.getByRole("row", { name: /^hash .* a test/ }).waitFor();
   });
 });
