@@ -81,7 +81,8 @@ function span(length: string): string {
 }
 
 function windowOf(name: string, flow?: Flow): FlowWindow | undefined {
-  const [, of, over = "", key = "", value] = /^window_(\w+)\("(\w+)", (\w+(?:\(\w+\))?)(?:, (\w+))?\)$/.exec(name) ?? [];
+  const [, of, over = "", key = "", value] =
+    /^window_(\w+)\("(\w+)", (\w+(?:\(\w+\))?)(?:, (\w+))?\)$/.exec(name) ?? [];
   return of ? { of, over, key, value } : name.startsWith("windows.") ? flow?.windows?.[name.slice(8)] : undefined;
 }
 

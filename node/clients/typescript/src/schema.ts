@@ -185,13 +185,22 @@ export interface components {
             proof: components["schemas"]["ReplayProof"] | null;
             /** @description The times of the first and the last decision. */
             period: components["schemas"]["Timestamp"][] | null;
-            /** @description The number of decisions. */
+            /** @description The number of measured decisions. */
             decisions: number;
             /**
-             * @description Those of them from the period on which a model of the draft was trained.
+             * @description The decisions that a model of the draft or the base has learnt. They only warm the windows.
              * @default 0
              */
             trained_on: number;
+            /**
+             * @description If the models have learnt all decisions: each model's stored metrics on its held-out rows.
+             * @default {}
+             */
+            held_out: {
+                [key: string]: {
+                    [key: string]: number;
+                };
+            };
             /** @description The number of decisions whose outcomes differ between the base and the draft. */
             changed: number;
             /** @description These decisions by their outcomes, the most frequent first. */

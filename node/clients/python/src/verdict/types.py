@@ -1094,6 +1094,7 @@ class BacktestReport(TypedDict):
     period: list[Timestamp] | None
     decisions: int
     trained_on: int
+    held_out: dict[str, dict[str, float]]
     changed: int
     changes: list[OutcomeChange]
     total: BacktestTally
