@@ -34,6 +34,8 @@ pub const OLDER_EDITION: &str = "older_edition";
 pub const WITHDRAWN_EDITION: &str = "withdrawn_edition";
 /// The beginning of the request id with which the leader hashes the stored values of a list.
 pub const HASHING_PREFIX: &str = "hashing-";
+/// The author of that request. Anybody can choose a request id, but no person can have this name.
+pub const HASHING_AUTHOR: &str = "duty:lists";
 
 impl PlanNote {
     fn kept(id: &ObjectId, what: &str) -> Self {

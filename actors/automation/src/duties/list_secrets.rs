@@ -7,14 +7,12 @@ use verdict_actors::list_secrets::ClearValueScan;
 use verdict_actors::{Handle, Proposal};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
-use verdict_consensus::lists::HASHING_PREFIX;
+use verdict_consensus::lists::{HASHING_AUTHOR, HASHING_PREFIX};
 use verdict_consensus::{Author, Change, ChangeSet, Log};
 
 use crate::handle::{Agent, Leader};
 use crate::rollouts::compute;
 
-/// The author of these changes in the history.
-const AUTHOR: &str = "duty:lists";
 /// The pause after a refusal, such as that of a list which would become too large.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -58,7 +56,7 @@ impl HashListSecrets {
         let request_id = format!("{HASHING_PREFIX}{}", ulid::Ulid::generate());
         let why = format!("hash the sensitive values of the list {}", change.name);
         let change_set = ChangeSet::new(request_id, why, vec![change]);
-        let proposal = Proposal { change_set, author: Author::named(AUTHOR) };
+        let proposal = Proposal { change_set, author: Author::named(HASHING_AUTHOR) };
         let (prepared, _) = self.runtime.changes().prepare_proposal(proposal).await?;
         leader.cluster.propose(prepared.change_set, prepared.author).await?;
         Ok(())

@@ -4,11 +4,11 @@ use verdict_config::definition::{ListDefinition, Maintainer};
 use verdict_config::{Code, Fault, Faults, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
-use crate::command::{ChangeSet, Op};
+use crate::command::Op;
 use crate::experiments::Replaced;
 use crate::lists::{
-    ListIntent, OLDER_EDITION_PREFIX, find_loss_of_import, find_withdrawal, has_facts, is_outdated,
-    repeats_replaced,
+    HASHING_AUTHOR, HASHING_PREFIX, ListIntent, OLDER_EDITION_PREFIX, find_loss_of_import,
+    find_withdrawal, has_facts, is_outdated, repeats_replaced,
 };
 use crate::rollouts::written_state;
 
@@ -26,7 +26,7 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
             // The plan of a rollback keeps the facts, and a rollout that alters them does not start.
             None
         } else {
-            before.and_then(|before| check_step(next, replaced.set, before, after.as_deref()))
+            before.and_then(|before| check_step(next, replaced, before, after.as_deref()))
         };
         faults.extend(fault.map(|fault| fault.under(&format!("changes[{position}].body"))));
     }
@@ -35,10 +35,11 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
 
 fn check_step(
     next: &Catalogue,
-    set: &ChangeSet,
+    replaced: Replaced<'_>,
     stored: &Object,
     after: Option<&ListDefinition>,
 ) -> Option<Fault> {
+    let set = replaced.set;
     let intent = ListIntent::of_request(set);
     let may_go_back = intent.asks_for_older;
     let before = stored.list().ok()?;
@@ -60,7 +61,8 @@ fn check_step(
         Some(Maintainer::Reviewers) => {
             let rest = "is managed by reviewers, so a whole list does not replace its entries: send \
                         a patch, as `verdict admin list add` and `remove` do";
-            let is_hashing = set.request_id.starts_with(crate::lists::HASHING_PREFIX);
+            let is_hashing =
+                replaced.author == HASHING_AUTHOR && set.request_id.starts_with(HASHING_PREFIX);
             (after.entries != before.entries && !is_hashing).then(|| refuse("entries", rest))
         }
         None if before.outside_maintainer().is_some() => {

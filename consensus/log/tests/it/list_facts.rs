@@ -5,10 +5,10 @@ use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::catalogue::{ListValues, decode_snapshot, encode_snapshot};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::lists::EditionTime::{self, Downloaded, Stated};
-use verdict_consensus::lists::note_withdrawn;
+use verdict_consensus::lists::{HASHING_AUTHOR, note_withdrawn};
 use verdict_consensus::{
-    Catalogue, Change, ChangeSet, DefinitionValidator, Limits, RollbackOptions, Version, apply,
-    plan_rollback, plan_rollback_with_notes,
+    Author, Catalogue, Change, ChangeSet, Command, DefinitionValidator, Limits, Propose,
+    RollbackOptions, Version, apply, plan_rollback, plan_rollback_with_notes,
 };
 
 use crate::support::{DAY_MS, HOUR_MS, after, body, command, id, put, run, setting};
@@ -181,6 +181,12 @@ fn only_patches_change_the_entries_of_reviewers() {
 
     let undeclared = list(&json!({ "entries": signed }));
     let emptied = list(&json!({ "entries": [], "managed_by": "reviewers" }));
+    assert!(run(&second, "hashing-1", vec![emptied.clone()]).is_err());
+    let change_set =
+        ChangeSet::new("hashing-1", "test", vec![emptied.clone()]).normalised().unwrap();
+    let author = Author::named(HASHING_AUTHOR);
+    let by_duty = Command::Propose(Propose { change_set, author, at: TimestampMs(1_000) });
+    assert!(apply(&second, &by_duty, second.revision() + 1, &DefinitionValidator).is_ok());
     for change in [emptied, undeclared, Change::delete(ObjectKind::List, "l")] {
         assert!(run(&second, "refused", vec![change]).is_err());
     }
