@@ -81,7 +81,8 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
             showing::show(client, name, *ended, output)
         }
         ListCommand::Add { name, values, expires, comment, case, write } => {
-            let expires = expires.as_deref().map(resolve_expiry);
+            let expires = expires.as_deref().map(|text| resolve_expiry(text, clock::now()));
+            let expires = expires.transpose().map_err(Failure::new)?;
             let qualifiers =
                 case.map_or_else(|| json!({}), |case| json!({ "case": case.to_string() }));
             let entries = values.iter().map(|value| {
@@ -105,11 +106,27 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
     }
 }
 
-/// Turns a duration into the time at its end. The node reads any other text.
-fn resolve_expiry(text: &str) -> String {
-    let duration_ms = parse_duration_ms(text).filter(|_| TimestampMs::parse(text).is_err());
-    let end = |duration_ms| TimestampMs(clock::now().0.saturating_add(duration_ms));
-    duration_ms.map_or_else(|| text.to_owned(), |duration_ms| end(duration_ms).to_string())
+/// Returns the time that `--expires` names, or the end of its duration. It refuses `6m`, because people
+/// mean months, and an end that has passed, because such an entry would never match.
+fn resolve_expiry(text: &str, now: TimestampMs) -> Result<String, String> {
+    if text.strip_suffix('m').is_some_and(|number| number.parse::<u64>().is_ok()) {
+        return Err(format!(
+            "--expires {text}: `m` means minutes, not months: write days, such as 180d, or {text}in"
+        ));
+    }
+
+    let duration = text.strip_suffix("in").filter(|rest| rest.ends_with('m')).unwrap_or(text);
+    let after = |duration_ms: i64| TimestampMs(now.0.saturating_add(duration_ms));
+    let time = TimestampMs::parse(text).ok();
+    match time.or_else(|| parse_duration_ms(duration).map(after)) {
+        Some(end) if end <= now => Err(format!(
+            "--expires {text}: {end} has passed, so the entry would never match: give a later \
+             time, or a duration such as 1d"
+        )),
+        Some(end) if time.is_none() => Ok(end.to_string()),
+        // The patch reads a time, and reports any other text.
+        _ => Ok(text.to_owned()),
+    }
 }
 
 /// Names entries for a reason. The audit keeps reasons for years, so it gets no value.
@@ -170,5 +187,23 @@ fn keep_ends(
     let ending: BTreeSet<String> = ending.map(|entry| entry.value).collect();
     if !ending.is_empty() {
         patch.add = added.entries.iter().filter(|entry| !ending.contains(&entry.value)).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expiry_lies_ahead_and_is_not_mistaken_for_months() {
+        let now = TimestampMs::parse("2027-01-09T12:00:00Z").unwrap();
+        for text in ["2027-01-09", "2020-01-01", "0s", "-1d", "6m"] {
+            assert!(resolve_expiry(text, now).is_err(), "{text}");
+        }
+
+        let in_six_minutes = TimestampMs(now.0 + 360_000).to_string();
+        assert_eq!(resolve_expiry("6min", now).unwrap(), in_six_minutes);
+        assert_eq!(resolve_expiry("360s", now).unwrap(), in_six_minutes);
+        assert_eq!(resolve_expiry("2027-01-10", now).unwrap(), "2027-01-10");
     }
 }
