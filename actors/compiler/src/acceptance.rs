@@ -21,6 +21,7 @@ pub const HARMS: &[&str] = &[
     "flag_missing",
     "foreign_hashes",
     "harm_proven",
+    "hashes_unmatched",
     "legal_retention_shortened",
     "list_unread",
     "model_failed_tests",

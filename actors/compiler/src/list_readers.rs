@@ -6,17 +6,21 @@
 use serde_json::Value as Json;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::kinds::{ExpressionNames, ListCall};
-use verdict_config::{EvaluationVersion, Field, NormalForm, ObjectId, ObjectKind, ObjectName};
+use verdict_config::{
+    EvaluationVersion, Field, NormalForm, ObjectId, ObjectKind, ObjectName, personal,
+};
 
 use crate::CatalogueObjects;
 
 /// The YAML field of flows and rules that holds their tests.
 const TESTS: &str = "tests";
+/// The function that converts a text to lower case.
+const LOWER: &str = "lower";
 
 /// A field that `listed` compares with a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ComparedField {
-    /// The name of the field. It is empty for any other expression.
+    /// The name of the field. It is empty for any expression but `lower` of a field.
     pub name: String,
     /// The normal form of its values.
     pub form: Option<NormalForm>,
@@ -24,6 +28,8 @@ pub struct ComparedField {
     pub is_unit: bool,
     /// Whether it is sensitive.
     pub is_sensitive: bool,
+    /// Whether it says `sensitive: false`.
+    pub is_public: bool,
     /// The values that tests give it.
     pub samples: Vec<String>,
 }
@@ -72,6 +78,24 @@ impl ListReaders {
         !self.needs_texts && self.fields.iter().any(|field| field.is_sensitive)
     }
 
+    /// Returns whether hashes replace at least the list's e-mail addresses and card numbers.
+    #[must_use]
+    pub fn may_hide(&self) -> bool {
+        !self.needs_texts && self.fields.iter().any(|field| !field.is_public)
+    }
+
+    /// Returns whether a hash replaces an entry, if that is a single value.
+    #[must_use]
+    pub fn hides(&self, value: &str) -> bool {
+        self.has_secrets() || (self.may_hide() && is_address_or_card(value))
+    }
+
+    /// Returns whether the JSON of a list may have such an entry. A long list takes seconds to parse.
+    #[must_use]
+    pub fn may_hide_in(&self, body: &[u8]) -> bool {
+        self.has_secrets() || (self.may_hide() && personal::is_in_text(body))
+    }
+
     fn add_fields(
         &mut self,
         calls: &[ListCall],
@@ -99,6 +123,7 @@ impl ListReaders {
                 form: form.map(|form| form.evaluated_by(EvaluationVersion::CURRENT)),
                 is_unit: definition.unit.as_ref() == Some(&name),
                 is_sensitive: field.is_some_and(Field::is_sensitive),
+                is_public: field.is_some_and(|field| field.sensitive == Some(false)),
                 name,
                 samples,
             };
@@ -110,10 +135,40 @@ impl ListReaders {
     }
 }
 
+/// Returns whether a whole value is an e-mail address or a card number, which decisions redact.
+fn is_address_or_card(value: &str) -> bool {
+    let value = value.trim();
+    let is_address = value.contains('@') && !value.contains([' ', '/']);
+    let is_number = value.chars().all(|letter| matches!(letter, '0'..='9' | ' ' | '-' | '.'));
+    (is_address || is_number) && personal::is_in_text(value)
+}
+
+/// Turns `lower(email)` and `email.lower()` into `email`. `listed` ignores case, so the field's hashes match
+/// them too.
+fn remove_lower(expression: &str) -> String {
+    let mut kept = String::new();
+    let mut rest = expression;
+    while let Some((before, after)) = rest.split_once(LOWER) {
+        let call = after.trim_start().strip_prefix('(').and_then(|inner| inner.split_once(')'));
+        if let Some((argument, tail)) = call.filter(|(argument, _)| !argument.contains('(')) {
+            kept.push_str(before.trim_end().strip_suffix('.').unwrap_or(before));
+            kept.push_str(argument);
+            rest = tail;
+        } else {
+            kept.push_str(before);
+            kept.push_str(LOWER);
+            rest = after;
+        }
+    }
+    kept + rest
+}
+
 /// Collects the calls in all expressions of a flow or a rule set.
 fn find_calls(value: &Json, calls: &mut Vec<ListCall>) {
     match value {
-        Json::String(text) if text.contains('(') => calls.extend(ExpressionNames::list_calls(text)),
+        Json::String(text) if text.contains('(') => {
+            calls.extend(ExpressionNames::list_calls(&remove_lower(text)));
+        }
         Json::Array(items) => items.iter().for_each(|item| find_calls(item, calls)),
         Json::Object(fields) => {
             for (name, field) in fields {

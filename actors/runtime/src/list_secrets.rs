@@ -3,10 +3,12 @@
 //! Every viewer reads lists and their history, and no erasure reaches them. So the catalogue gets only
 //! hashes under the cluster's secret.
 
+mod addresses;
 mod lookup;
 mod scan;
 #[cfg(test)]
 mod tests;
+mod unmatched;
 
 use std::collections::BTreeSet;
 
@@ -18,6 +20,7 @@ use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_rules::lists::CodeList;
 
 pub use self::scan::ClearValueScan;
+pub(crate) use self::unmatched::find_unmatched_hashes;
 use crate::aliases::{Aliases, UNIT};
 
 /// The stored forms of the values of one list.
@@ -38,7 +41,7 @@ impl<'a> ListSecrets<'a> {
         readers: &'a ListReaders,
         value: &ListDefinition,
     ) -> Self {
-        let is_hashed = readers.has_secrets() && !value.is_published();
+        let is_hashed = readers.may_hide() && !value.is_published();
         Self {
             list,
             readers,
@@ -99,7 +102,8 @@ impl<'a> ListSecrets<'a> {
     /// Returns the hashes that replace a value or an alias. A value that stays readable has none.
     fn replace(&self, text: &str) -> Result<Vec<String>, &'static str> {
         let Some(value) = self.resolve(text)? else {
-            return Ok(if self.is_hashed { self.hash(text) } else { Vec::new() });
+            let is_hidden = self.is_hashed && self.readers.hides(text);
+            return Ok(if is_hidden { self.hash(text) } else { Vec::new() });
         };
 
         // The sender of an alias may not read its value, so even a range gets a hash.
@@ -212,7 +216,7 @@ fn refuse(path: String, cause: &str) -> Fault {
 /// It leaves a body that does not parse, so that the log reports it.
 ///
 /// # Errors
-/// An alias that the list cannot take.
+/// An alias that the list cannot take, or a new entry that is no plain e-mail address or domain.
 pub fn hash_changes(
     unit_key: Option<[u8; 16]>,
     catalogue: &Catalogue,
@@ -222,10 +226,17 @@ pub fn hash_changes(
     let of_readers: Vec<Change> = of_readers.cloned().collect();
     let objects = CatalogueObjects::from(catalogue).changed(&of_readers);
 
+    // A rollback only brings back what was there.
+    let is_typed = set.restores.is_none();
+
     let changes = set.changes.iter_mut().enumerate();
     for (position, change) in changes.filter(|(_, change)| change.kind == ObjectKind::List) {
         let readers = ListReaders::find(&change.name, &objects);
-        let hashed = hash_change(unit_key, catalogue, change, &readers, &mut set.why);
+        let mistake = if is_typed { addresses::find_mistake(change, &readers) } else { None };
+        let hashed = match mistake {
+            Some(fault) => Err(fault),
+            None => hash_change(unit_key, catalogue, change, &readers, &mut set.why),
+        };
         let hashed =
             hashed.map_err(|fault| vec![fault.under(&format!("changes[{position}].body"))])?;
         if hashed.is_some() {
@@ -248,7 +259,7 @@ fn hash_change(
     if change.op != Op::Patch {
         // A long list takes seconds to parse.
         let has_alias = || std::str::from_utf8(body).is_ok_and(Aliases::is_in);
-        if !readers.has_secrets() && !has_alias() {
+        if !readers.may_hide_in(body) && !has_alias() {
             return Ok(None);
         }
         let Ok(list) = ListDefinition::from_text(body) else { return Ok(None) };

@@ -56,7 +56,7 @@ impl ClearValueScan {
                     })
                 }
             };
-            if examined.readers.has_secrets() {
+            if examined.readers.may_hide() {
                 changes.extend(examined.find_change(unit_key, object, catalogue.rows_of(name)));
             }
             self.lists.insert(name.to_owned(), examined);
@@ -81,7 +81,9 @@ impl Examined {
 
         // The value goes first, because a put of a new hash would end the removal that hides it.
         if self.value != Some(object.hash) {
-            if let Ok(Some(body)) = secrets.hash_list(&list, &mut String::new()) {
+            if self.readers.may_hide_in(&object.body)
+                && let Ok(Some(body)) = secrets.hash_list(&list, &mut String::new())
+            {
                 return Some(Change::put(ObjectKind::List, name, body).expecting(object.revision));
             }
             self.value = Some(object.hash);

@@ -21,7 +21,11 @@ fn list(values: &[&str]) -> Change {
 }
 
 fn readers(when: &str) -> Vec<Change> {
-    let fields = json!({ "email": { "type": "string", "sensitive": true } });
+    readers_of(&json!({ "type": "string", "sensitive": true }), when)
+}
+
+fn readers_of(field: &Json, when: &str) -> Vec<Change> {
+    let fields = json!({ "email": field });
     let flow = json!({ "flow": "pay", "unit": "email", "fields": fields, "rules": ["pay"] });
     let tests = json!([{ "given": { "email": "Sample@example.com" }, "expect": { "hit": true } }]);
     let rule = json!({ "id": "r", "when": when, "then": { "outcome": "block" }, "tests": tests });
@@ -115,4 +119,74 @@ fn only_the_hashes_of_another_cluster_are_reported() {
     let changes = [list(&[&hash(ANNA)])];
     let count = |key| find_foreign_hashes(ListKey::new(Some(key)), &catalogue, &changes).len();
     assert_eq!([count(UNIT_KEY), count([8; 16])], [0, 1]);
+}
+
+/// Returns the value that a list gets for an added one.
+fn add(catalogue: &Catalogue, value: &str) -> Result<String, Faults> {
+    let (_, body) = store(catalogue, "w", patch(&json!({ "add": [{ "value": value }] })))?;
+    Ok(body["add"][0]["value"].as_str().unwrap().to_owned())
+}
+
+#[test]
+fn a_sensitive_field_in_lower_case_gets_hashes() {
+    for text in ["email.lower()", "lower(email)", "lower ( email )"] {
+        let catalogue = shop(&format!("listed('blocked', {text})"), &[]);
+        assert_eq!(add(&catalogue, "Anna").unwrap(), hash("anna"), "{text}");
+    }
+    for text in ["email_domain(email)", "lower(email_domain(email))", "network(email)"] {
+        let catalogue = shop(&format!("listed('blocked', {text})"), &[]);
+        assert_eq!(add(&catalogue, "Anna").unwrap(), "Anna", "{text}");
+    }
+}
+
+#[test]
+fn addresses_and_card_numbers_get_hashes_without_a_mark() {
+    let when = "listed('blocked', email)";
+    let stored = shop("true", &[ANNA]);
+    let unmarked = commit(&stored, "ann", "w", readers_of(&json!({ "type": "string" }), when));
+    assert_eq!(add(&unmarked, ANNA).unwrap(), hash(ANNA));
+    assert_eq!(add(&unmarked, "4111 1111 1111 1111").unwrap(), hash("4111111111111111"));
+    for value in ["tok_17", "4111111111111112", "*@example.com"] {
+        assert_eq!(add(&unmarked, value).unwrap(), value);
+    }
+    assert_eq!(ClearValueScan::default().find_changes(UNIT_KEY, &unmarked).len(), 1);
+
+    let field = json!({ "type": "string", "sensitive": false });
+    let public = commit(&stored, "ann", "w", readers_of(&field, when));
+    assert_eq!(add(&public, ANNA).unwrap(), ANNA);
+}
+
+#[test]
+fn a_patch_refuses_what_is_no_plain_address_or_domain() {
+    let when = "listed('blocked', email)";
+    let catalogue = shop(when, &[]);
+    let url = "https://spam.example/";
+    for value in ["Joe <joe@x.example>", "mailto:kim@x.example", "a@x.example,b@x.example", url] {
+        assert_eq!(add(&catalogue, value).unwrap_err()[0].path, "changes[0].body.add[0].value");
+    }
+    for value in ["o'neill+shop@x.example", "*@*.x.example", "spam.example"] {
+        assert!(add(&catalogue, value).is_ok(), "{value}");
+    }
+
+    let website = readers_of(&json!({ "type": "string", "normalise": "url" }), when);
+    assert!(add(&commit(&catalogue, "ann", "w", website), url).is_ok());
+}
+
+#[test]
+fn a_change_that_hashes_cannot_follow_is_reported() {
+    let when = "listed('blocked', email)";
+    let count = |catalogue: &Catalogue, changes: &[Change]| {
+        let before = CatalogueObjects::from(catalogue);
+        find_unmatched_hashes(&before, &before.changed(changes), TimestampMs(2)).len()
+    };
+    let normalised = readers_of(&json!({ "type": "string", "normalise": "email" }), when);
+    assert_eq!(count(&shop(when, &["example.org"]), &normalised), 0);
+
+    let row = patch(&json!({ "add": [{ "value": hash(ANNA) }] }));
+    for catalogue in [shop(when, &[&hash(ANNA)]), commit(&shop(when, &[]), "ann", "w", vec![row])] {
+        assert_eq!(count(&catalogue, &normalised), 1);
+        assert_eq!(count(&catalogue, &readers("listed('blocked', email_domain(email))")), 1);
+        assert_eq!(count(&catalogue, &readers("keywords('blocked', email)")), 1);
+        assert_eq!(count(&catalogue, &readers("listed('blocked', email.lower())")), 0);
+    }
 }

@@ -23,12 +23,10 @@ pub fn find_clear_lists(folder: &CatalogueText, stored: &CatalogueObjects) -> Ve
     let mut changes: Vec<Change> = of_readers.map(put).collect();
     let objects = stored.changed(&changes);
 
-    let is_clear = |entry: &Json| !entry["value"].as_str().is_some_and(ListKey::is_secret_hash);
     let lists = files.filter(|(id, body)| {
         id.kind == ObjectKind::List
             && body["managed_by"] != "publisher"
-            && body["entries"].as_array().is_some_and(|entries| entries.iter().any(is_clear))
-            && ListReaders::find(id.name.as_str(), &objects).has_secrets()
+            && has_value_to_hash(body, &ListReaders::find(id.name.as_str(), &objects))
     });
     let lists: Vec<Change> = lists.map(put).collect();
     if lists.is_empty() {
@@ -36,6 +34,14 @@ pub fn find_clear_lists(folder: &CatalogueText, stored: &CatalogueObjects) -> Ve
     }
     changes.extend(lists);
     changes
+}
+
+fn has_value_to_hash(list: &Json, readers: &ListReaders) -> bool {
+    let entries = list["entries"].as_array().into_iter().flatten();
+    entries.map(|entry| &entry["value"]).any(|value| match value.as_str() {
+        Some(text) => readers.hides(text) && !ListKey::is_secret_hash(text),
+        None => readers.hides(&value.to_string()),
+    })
 }
 
 /// The values that a folder's files have in clear, by their hashes. The files may be their only copy.

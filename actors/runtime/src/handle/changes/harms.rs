@@ -28,6 +28,7 @@ use super::withdrawn_rules::find_withdrawn_rules;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Changes;
+use crate::list_secrets::find_unmatched_hashes;
 use crate::suites::{SuiteGate, describe_gate, gates_of_changes};
 
 /// The time for all suites that have no result yet. It leaves most of a request's deadline to the
@@ -174,6 +175,7 @@ fn compare(
         let objects = with_challengers(&present, &set.changes);
         let next = compile(&objects, compiled.or(Some(&*serving)), options(true));
         harms.extend(next.report.findings.into_iter().filter(ObjectFinding::is_harm));
+        harms.extend(find_unmatched_hashes(&present, &objects, clock::now()));
         next_state = next.state;
 
         if !harms.iter().any(|harm| harm.kind == "withdrawn_challenger") {
