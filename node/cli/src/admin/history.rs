@@ -468,14 +468,23 @@ fn is_candidate(entry: &HistoryEntry, only: &[ObjectReference]) -> bool {
     !is_cluster_author(&entry.author) && is_undoable(entry) && !is_skipped_fact(entry, only)
 }
 
-/// Returns the lists that have such changes in a revision or after it.
+/// Returns whether a change has left the value of its object as it was, as a patch of a list's rows does.
+fn keeps_value(entry: &HistoryEntry) -> bool {
+    let versions = entry.before.as_ref().zip(entry.after.as_ref());
+    versions.is_some_and(|(before, after)| before.hash == after.hash)
+}
+
+/// Returns the lists that have such changes in a revision or after it. Later changes of rows do not
+/// count, because the rollback of a list's value leaves them alone.
 fn skipped_lists<'a>(
     found: &'a [Sent<HistoryEntry>],
     revision: u64,
     only: &[ObjectReference],
 ) -> BTreeSet<&'a str> {
-    let skipped =
-        found.iter().filter(|entry| entry.revision >= revision && is_skipped_fact(entry, only));
+    let skipped = found.iter().filter(|entry| {
+        let is_later_value = entry.revision > revision && !keeps_value(entry);
+        (entry.revision == revision || is_later_value) && is_skipped_fact(entry, only)
+    });
     skipped.map(|entry| entry.name.as_str()).collect()
 }
 
@@ -535,6 +544,14 @@ mod tests {
         ];
         assert_eq!(choose_last_change(&imported, &[]).ok().unwrap(), (6, vec![name("flag/a")]));
         assert_eq!(choose_last_change(&imported, &[name("list/un")]).ok().unwrap().0, 7);
+
+        let version = json!({ "revision": 7, "hash": "ab", "bytes": 2, "body": null });
+        let mut block = json!(entry(8, "bob", "list", "bins"));
+        block["is_fact"] = json!(true);
+        block["before"] = version.clone();
+        block["after"] = version;
+        let blocked = [serde_json::from_value(block).unwrap(), entry(7, "alice", "list", "bins")];
+        assert_eq!(choose_last_change(&blocked, &[]).ok().unwrap(), (6, vec![name("list/bins")]));
 
         let frozen = [entry(8, "bob", "automation", "freeze"), entry(7, "alice", "flag", "a")];
         assert_eq!(choose_last_change(&frozen, &[]).ok().unwrap(), (6, vec![name("flag/a")]));

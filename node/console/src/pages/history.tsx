@@ -94,8 +94,11 @@ function Revision({
   const [scope, setScope] = useState("these");
   const restorable = entries.filter(({ kind }) => isRolledBack(kind));
   // The name of a list asks for its older edition. That is meant only if the revision has nothing else.
+  // Later changes of its rows leave its value as it is, and outlast the rollback.
+  const isInTheWay = ({ revision, before, after }: Entry): boolean =>
+    revision === head.revision || (revision > head.revision && before?.hash !== after?.hash);
   const hasMovedOn = ({ kind, name }: Entry): boolean =>
-    kind === "list" && facts.some((fact) => fact.name === name && fact.revision >= head.revision);
+    kind === "list" && facts.some((fact) => fact.name === name && isInTheWay(fact));
   const spared = restorable.every(hasMovedOn) ? [] : restorable.filter(hasMovedOn);
   const chosen = restorable.filter((entry) => !spared.includes(entry));
   const objects = scope === "all" ? [] : chosen.map(({ kind, name }) => ({ kind, name }));
