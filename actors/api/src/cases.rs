@@ -31,7 +31,7 @@ pub struct Case {
     pub request_hashes: BTreeMap<String, String>,
     /// The sum of amount times risk over the decisions, each rounded to two digits.
     pub expected_loss: u64,
-    /// A hash of the first decision's reason codes.
+    /// A hash of its decisions' reason codes. If they differ, `+` joins their hashes.
     pub pattern: String,
     /// The time of its opening.
     pub opened_at: TimestampMs,

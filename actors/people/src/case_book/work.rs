@@ -4,6 +4,8 @@
 
 mod rights;
 
+use std::collections::BTreeSet;
+
 use verdict_actors::reviews::{RequestMark, Reviewable};
 use verdict_api::{Case, CaseState, Lease, OpenedCases, ResolveRequest, Review};
 use verdict_cluster::ClusterError;
@@ -29,6 +31,14 @@ pub(super) fn refusal(case: &Case, what: &str) -> ClusterError {
 
 fn after(now: TimestampMs, milliseconds: i64) -> TimestampMs {
     TimestampMs(now.0.saturating_add(milliseconds))
+}
+
+/// Returns the pattern of a case with one more decision. A case with other reasons is no longer like
+/// those of a flood, so it does not close with them.
+pub(crate) fn join_patterns(of_case: &str, of_decision: &str) -> String {
+    let hashes = of_case.split('+').chain([of_decision]).filter(|hash| !hash.is_empty());
+    let distinct: BTreeSet<&str> = hashes.collect();
+    Vec::from_iter(distinct).join("+")
 }
 
 /// Removes the caller's lease from a case. One that has ended counts until another reviewer comes.
@@ -115,7 +125,6 @@ impl Book {
                         opened_in: queue.queue.clone(),
                         flow,
                         unit_hash,
-                        pattern,
                         opened_at: now,
                         due_at: after(now, queue.due.0),
                         opened_by: by.map(str::to_owned),
@@ -123,6 +132,7 @@ impl Book {
                     }
                 });
             case.decisions.push(id.to_string());
+            case.pattern = join_patterns(&case.pattern, &pattern);
             case.sampled |= is_sampled || is_audit;
             case.audit |= is_audit;
             case.sanctions_hit |= has_sanctions_hit;

@@ -13,6 +13,7 @@ use verdict_supervision::clock;
 use super::reopening::read_reason;
 use super::{compute, intake};
 use crate::case_book::closing::{CLOSED, Obstacle, matches};
+use crate::case_book::work::join_patterns;
 use crate::case_book::{Book, Index};
 use crate::errors::invalid;
 use crate::leader_calls::{Answer, Asked, reply};
@@ -91,9 +92,10 @@ impl Asked<'_> {
         }
         let lanes = self.lanes(&book, Index::Due, queue);
         let unmarked_until = book.head.unmarked_until.unwrap_or(u64::MAX);
+        let pattern = request.pattern.clone();
         let reading = compute(move || read_page(&book, &lanes, &request, after, clock::now()));
         let mut page = reading.await?;
-        self.keep_unmarked_hits(&mut page, unmarked_until).await?;
+        self.keep_unmarked(&mut page, unmarked_until, pattern.as_deref()).await?;
 
         let Page { closable, mut result } = page;
         let count = closable.len() as u64;
@@ -120,8 +122,14 @@ impl Asked<'_> {
         reply(&result)
     }
 
-    /// Keeps the cases from before `sanctions_hit` existed whose records have such a hit.
-    async fn keep_unmarked_hits(&self, page: &mut Page, until: u64) -> Result<(), ClusterError> {
+    /// Keeps the cases from before `sanctions_hit` existed whose records have such a hit. Their
+    /// `pattern` is that of their first decision, so it also keeps those with other reasons than wanted.
+    async fn keep_unmarked(
+        &self,
+        page: &mut Page,
+        until: u64,
+        pattern: Option<&str>,
+    ) -> Result<(), ClusterError> {
         let unmarked = page.closable.iter().filter(|case| case.id <= until);
         let decisions = unmarked.flat_map(|case| &case.decisions);
         let ids: BTreeSet<DecisionId> = decisions.flat_map(|id| id.parse()).collect();
@@ -136,6 +144,12 @@ impl Asked<'_> {
         let before = page.closable.len();
         page.closable.retain(|case| !case.decisions.iter().any(|id| hits.contains(id)));
         page.result.kept_with_hit += (before - page.closable.len()) as u64;
+
+        let Some(pattern) = pattern else { return Ok(()) };
+        let others = found.iter().filter(|other| join_patterns(pattern, &other.pattern) != pattern);
+        let others: BTreeSet<String> =
+            others.map(|other| DecisionId(other.id).to_string()).collect();
+        page.closable.retain(|case| !case.decisions.iter().any(|id| others.contains(id)));
         Ok(())
     }
 }

@@ -42,7 +42,7 @@ pub(super) struct CloseArgs {
     /// Only cases of this flow.
     #[arg(long, value_name = "FLOW", add = completion::object_names(ObjectKind::Flow))]
     flow: Option<String>,
-    /// Only cases that opened with the same reason codes as this case.
+    /// Only cases whose decisions have the same reason codes as those of this case.
     #[arg(long, value_name = "CASE")]
     like: Option<u64>,
     /// Only cases whose expected loss is at most this amount.

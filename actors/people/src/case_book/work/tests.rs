@@ -44,6 +44,25 @@ fn review(
 }
 
 #[test]
+fn a_case_has_the_reasons_and_the_money_of_all_its_decisions() {
+    let decided = |id: u128, unit: &str, pattern: &str| Reviewable {
+        pattern: pattern.to_owned(),
+        ..decision(id, unit, 10)
+    };
+    let book = book_of(vec![
+        decided(1, "a", "tiny"),
+        decided(2, "a", "tiny"),
+        decided(3, "b", "tiny"),
+        decided(4, "b", "large"),
+        decided(5, "b", "tiny"),
+    ]);
+
+    assert_eq!(book.case(1).unwrap().pattern, "tiny");
+    assert_eq!(book.case(2).unwrap().pattern, "large+tiny");
+    assert_eq!(book.case(2).unwrap().expected_loss, 30);
+}
+
+#[test]
 fn a_skipped_decision_stays_aside_until_it_has_a_case() {
     let [known, skipped, dropped] = [9, 8, 5].map(|at| DecisionId::new(TimestampMs(at), 1, 0));
     let mut book = book_of(vec![decision(known.0, "a", 1)]);
