@@ -16,7 +16,7 @@ pub(super) fn find(
 ) -> Vec<ObjectFinding> {
     let changes = &set.changes;
     let mut findings: Vec<_> =
-        changes.iter().filter_map(|change| find_deleted(change, catalogue)).collect();
+        changes.iter().filter_map(|change| find_deleted(change, catalogue, before)).collect();
 
     for note in note_withdrawn(catalogue, set) {
         findings.push(ObjectFinding::new(note.object, note.kind, String::new(), note.message));
@@ -58,10 +58,24 @@ pub(super) fn find(
     findings
 }
 
-/// Returns a finding if a change deletes a list with entries from people.
-fn find_deleted(change: &Change, catalogue: &Catalogue) -> Option<ObjectFinding> {
+/// Returns a finding if a change deletes a list with entries from people. It is a harm if a rule
+/// has read the list, as in a rename.
+fn find_deleted(
+    change: &Change,
+    catalogue: &Catalogue,
+    before: &ServingState,
+) -> Option<ObjectFinding> {
     let id = change.object().ok().filter(|_| change.op == Op::Delete)?;
     let count = catalogue.list_rows().get(&id)?.active(catalogue.at()).count();
+    if count > 0 && is_read(before, &id) {
+        let message = format!(
+            "this deletes the list {name}, so {count} of the entries from people stop nobody, and no \
+             other list gets them: keep the list, or first add the entries of `verdict admin list \
+             show {name}` to the list that replaces it",
+            name = id.name
+        );
+        return Some(ObjectFinding::new(id, "list_unread", String::new(), message));
+    }
 
     let message = format!(
         "this deletes the list {}, so {count} of the entries from people stop nobody: they come back \
