@@ -9,6 +9,7 @@ mod outside;
 pub(crate) mod plan;
 mod plans;
 mod recent_requests;
+mod removals;
 mod tested_rules;
 mod trials;
 mod watches;

@@ -1,5 +1,6 @@
 //! The command `verdict admin list`.
 
+mod covering;
 mod showing;
 
 use std::collections::BTreeSet;
@@ -8,8 +9,8 @@ use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 use verdict_admin::ObjectChange;
-use verdict_api::DryRun;
-use verdict_config::definition::{ListDefinition, ListPatch};
+use verdict_api::{ChangeResponse, DryRun};
+use verdict_config::definition::{ListDefinition, ListEntry, ListPatch};
 use verdict_config::time::parse_duration_ms;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::Op;
@@ -18,7 +19,7 @@ use verdict_supervision::clock;
 use super::changes::{self, Edit, WriteArgs};
 use crate::client::Client;
 use crate::output::Output;
-use crate::{CommandResult, Failure, completion};
+use crate::{CommandResult, EXIT_OK, Failure, completion};
 
 /// Commands for lists.
 #[derive(Debug, Subcommand)]
@@ -47,6 +48,8 @@ pub enum ListCommand {
         write: WriteArgs,
     },
     /// Remove values from a list, or single rows. A sensitive value or its alias finds its hashes.
+    ///
+    /// The exit status is 3 if a network, a range or a domain of the list still matches a removed value.
     #[command(after_help = "Example: verdict admin list remove gambling \"fruit machine\"")]
     Remove {
         /// Name of the list.
@@ -101,7 +104,8 @@ pub fn run(command: &ListCommand, client: &mut dyn Client, output: &Output) -> C
                 ..ListPatch::default()
             };
             let why = format!("remove {} from list {name}", count(patch.count()));
-            send_patch(client, name, &patch, &Edit { write, why }, output)
+            send_patch(client, name, &patch, &Edit { write, why }, output)?;
+            covering::report(client, name, values, output)
         }
     }
 }
@@ -150,6 +154,7 @@ fn send_patch(
     let effect: DryRun = changes::send(client, to_changes(patch)?, &trial, &edit.why)?.read()?;
 
     let mut patch = patch.clone();
+    let mut lines = Vec::new();
     if let Some((before, after)) = effect
         .differences
         .into_iter()
@@ -157,23 +162,57 @@ fn send_patch(
     {
         let renewed = ListDefinition::deserialize(&before.body).unwrap_or_default();
         let added = ListDefinition::deserialize(&after.body).unwrap_or_default();
-        keep_ends(&mut patch, &renewed, &added, output);
+        let left_out = keep_ends(&mut patch, &renewed, &added, output);
         if before.body == after.body || patch.count() == 0 {
             return changes::show_unchanged(ObjectKind::List, name, before.revision, output);
         }
+        lines = describe_removed(name, &patch, &renewed);
+        let sent = added.entries.iter().filter(|entry| !left_out.contains(&entry.value));
+        lines.extend(sent.map(|entry| describe_added(name, &entry)));
     }
-    changes::propose(client, to_changes(&patch)?, edit.write, &edit.why, output)
+
+    let response = changes::send(client, to_changes(&patch)?, edit.write, &edit.why)?;
+    if output.is_json() || client.is_drafting() {
+        return changes::show_applied(&response, output);
+    }
+    let ChangeResponse::Applied(done) = changes::read_change(&response)? else {
+        return changes::show_applied(&response, output);
+    };
+    for line in lines {
+        output.line(line);
+    }
+    changes::show_findings(&done.findings, output);
+    output.print(format!("Revision {}.", done.revision));
+    Ok(EXIT_OK)
+}
+
+fn quote(value: &str) -> String {
+    let is_hash = ListEntry::hash_key(value).is_some();
+    if is_hash { "a sensitive value".to_owned() } else { format!("{value:?}") }
+}
+
+/// Returns a line for each removed entry. An addition gets none, because it only renews entries.
+fn describe_removed(name: &str, patch: &ListPatch, removed: &ListDefinition) -> Vec<String> {
+    let entries = removed.entries.iter().filter(|_| patch.add.is_empty());
+    entries.map(|entry| format!("Removed {} from the list {name}.", quote(&entry.value))).collect()
+}
+
+fn describe_added(name: &str, entry: &ListEntry) -> String {
+    let end = entry.expires.map(|end| format!(", until {end}")).unwrap_or_default();
+    format!("Added {} to the list {name}{end}.", quote(&entry.value))
 }
 
 /// Leaves out each value whose row would lose its end, unless it gets a comment: then it only warns.
-/// `added` has the values as the list stores them, which can be hashes.
+/// `added` has the values as the list stores them, which can be hashes. Returns those left out.
 fn keep_ends(
     patch: &mut ListPatch,
     renewed: &ListDefinition,
     added: &ListDefinition,
     output: &Output,
-) {
-    let Some(first) = patch.add.first().filter(|entry| entry.expires.is_none()) else { return };
+) -> BTreeSet<String> {
+    let Some(first) = patch.add.first().filter(|entry| entry.expires.is_none()) else {
+        return BTreeSet::new();
+    };
     let now = Some(clock::now());
     let ending = renewed.entries.iter().filter(|entry| entry.expires > now);
 
@@ -181,13 +220,14 @@ fn keep_ends(
         for (value, end) in ending.filter_map(|entry| Some((entry.value, entry.expires?))) {
             output.warn(format!("{value:?} loses its end: add --expires {end} to keep it"));
         }
-        return;
+        return BTreeSet::new();
     }
 
     let ending: BTreeSet<String> = ending.map(|entry| entry.value).collect();
     if !ending.is_empty() {
         patch.add = added.entries.iter().filter(|entry| !ending.contains(&entry.value)).collect();
     }
+    ending
 }
 
 #[cfg(test)]

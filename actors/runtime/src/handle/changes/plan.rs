@@ -17,6 +17,7 @@ use verdict_experiments::design::Design;
 use verdict_experiments::plan::check_power;
 use verdict_rules::RuleLimits;
 
+use super::removals::add_spellings;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Changes;
@@ -53,8 +54,8 @@ impl Changes<'_> {
         planning.await
     }
 
-    /// Returns a change set with hashes in place of the sensitive values of its lists. Every plan begins
-    /// with this step, and a second one changes nothing.
+    /// Returns a change set with hashes in place of the sensitive values of its lists. Its removals
+    /// name all spellings of a value. Every plan begins with this step, and a second one changes nothing.
     ///
     /// # Errors
     /// `Change` for an alias that its list cannot take.
@@ -64,6 +65,7 @@ impl Changes<'_> {
         }
 
         let hash = move |core: &RuntimeCore| {
+            add_spellings(&core.log.catalogue(), &mut set);
             hash_changes(core.log.unit_key(), &core.log.catalogue(), &mut set)
                 .map_err(ChangeRejected::Invalid)?;
             Ok(set)

@@ -277,7 +277,20 @@ fn a_folder_and_the_command_line_list_cards_that_no_viewer_reads() {
     team.text("editor", "admin list remove cards --row 2");
     assert_eq!(outcomes(), ["approve", "block", "block"]);
 
-    team.text("editor", "admin list remove cards CARD-B card-c");
+    // A rename would end the block of card-c.
+    let rule = json!({ "id": "blocked", "when": "listed('stolen', card)", "then": { "outcome": "block" } });
+    let changes = json!([
+        put("list", "stolen", &json!({ "entries": [] })),
+        put("rule_set", "limits", &json!({ "rule_set": "limits", "flow": "pay", "rules": [rule] })),
+        put("queue", "desk", &json!({ "queue": "desk", "lists": ["stolen"] })),
+        { "kind": "list", "name": "cards", "op": "delete" },
+    ]);
+    let rename = json!({ "request_id": "rename", "why": "w", "changes": changes });
+    let refusal = team.send(0, "operator", "POST /v1/changes", &rename).expect("a response").body;
+    assert!(refusal.to_string().contains("list_unread: this deletes the list cards"), "{refusal}");
+
+    let removal = team.text("editor", "admin list remove cards CARD-B card-c");
+    assert!(removal.contains("Removed a sensitive value from the list cards."), "{removal}");
     assert_eq!(outcomes(), ["approve"; 3]);
     let history = team.get("viewer", "/v1/history").to_string();
     let shown = team.text("viewer", "admin list show cards --ended");
