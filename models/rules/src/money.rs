@@ -151,8 +151,9 @@ impl FlowMoney {
     /// Returns the rate of a currency in another version of the flow with the same reporting currency.
     fn rate_in(&self, flow: &FlowDefinition, code: &str) -> Option<f64> {
         let record = &flow.record.0;
-        let rate = record.rates.get(self.currencies.original(code))?;
-        (record.reporting_currency == self.currencies.reporting).then_some(*rate)
+        let currency = self.currencies.original(code);
+        let rate = self.currencies.scale_rate(*record.rates.get(currency)?, currency);
+        (record.reporting_currency == self.currencies.reporting).then_some(rate)
     }
 }
 

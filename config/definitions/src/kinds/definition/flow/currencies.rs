@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::FlowDefinition;
-use super::money_names::{find_currency_owner, find_money_owner, mentions_money};
+use super::money_names::{
+    find_currency_owner, find_money_owner, is_converted, is_measure, is_minor, is_party,
+    minor_units,
+};
 use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, FieldType};
@@ -39,6 +42,8 @@ pub struct Currencies {
     /// The currency of all payments, if no field has it.
     fixed: Option<String>,
     rates: BTreeMap<String, f64>,
+    /// Whether amounts are in minor units, such as cents. Rates are for whole units all the same.
+    is_minor: bool,
 }
 
 impl Currencies {
@@ -63,8 +68,20 @@ impl Currencies {
         };
 
         match self.rates.get(currency) {
-            Some(rate) => Money { amount: amount * rate, currency: reporting, lacks_rate: false },
+            Some(rate) => {
+                let amount = amount * self.scale_rate(*rate, currency);
+                Money { amount, currency: reporting, lacks_rate: false }
+            }
             None => Money { amount, currency, lacks_rate: true },
+        }
+    }
+
+    /// Returns the factor for amounts in a currency with this rate. A yen has no cents, and a euro has.
+    #[must_use]
+    pub fn scale_rate(&self, rate: f64, currency: &str) -> f64 {
+        match self.reporting.as_deref().filter(|_| self.is_minor) {
+            Some(reporting) => rate * (minor_units(reporting) / minor_units(currency)),
+            None => rate,
         }
     }
 
@@ -115,7 +132,7 @@ impl FlowDefinition {
         let has_money = |owner: &Vec<String>| {
             self.plain_numbers().any(|name| find_money_owner(name).as_ref() == Some(owner))
         };
-        let named = self.currency_names().filter(|(owner, _)| owner.is_empty() || has_money(owner));
+        let named = self.currency_names().filter(|(owner, _)| !is_party(owner) || has_money(owner));
         // The choice must not depend on the order of the fields.
         named.min().map(|(_, name)| name)
     }
@@ -151,25 +168,36 @@ impl FlowDefinition {
 
     fn guess_money_fields(&self) -> Vec<&str> {
         let currency = self.currency_field();
-        let is_declared = self.fields.values().any(|field| field.unit == Some(NumberUnit::Money));
-        let is_named = self.plain_numbers().any(mentions_money);
-
-        // A currency belongs to some number, in whatever language. Money is a decimal if any field is.
-        if currency.is_some() && !is_declared && !is_named {
-            let is_decimal = |name: &&str| self.fields[*name].field_type == FieldType::Decimal;
-            let numbers = self.plain_numbers().filter(|name| Some(*name) != currency);
-            let (decimals, others): (Vec<_>, Vec<_>) = numbers.partition(is_decimal);
-            return if decimals.is_empty() { others } else { decimals };
-        }
+        let numbers = || self.plain_numbers().filter(|name| Some(*name) != currency);
 
         // `settlement_amount` is in `settlement_currency`, if the flow has that field.
         let has_other_currency = |owner: Vec<String>| {
             let mut others = self.currency_names().filter(|(_, name)| Some(*name) != currency);
             !owner.is_empty() && others.any(|(other, _)| other == owner)
         };
-        let is_money =
-            |name: &&str| find_money_owner(name).is_some_and(|owner| !has_other_currency(owner));
-        self.plain_numbers().filter(is_money).collect()
+        let is_money = |name: &&str| {
+            !is_converted(name)
+                && find_money_owner(name).is_some_and(|owner| !has_other_currency(owner))
+        };
+        let mut found: Vec<&str> = numbers().filter(is_money).collect();
+
+        let is_declared = self.fields.values().any(|field| field.unit == Some(NumberUnit::Money));
+        let is_of_payment =
+            |name: &str| find_money_owner(name).is_some_and(|owner| owner.is_empty());
+        if currency.is_none() || is_declared || numbers().any(is_of_payment) {
+            return found;
+        }
+
+        // A currency belongs to some number, in whatever language. Money is a decimal if any field is.
+        let is_unknown = |name: &&str| {
+            find_money_owner(name).is_none() && !is_converted(name) && !is_measure(name)
+        };
+        let is_decimal = |name: &&str| self.fields[*name].field_type == FieldType::Decimal;
+        let (decimals, others): (Vec<_>, Vec<_>) =
+            numbers().filter(is_unknown).partition(is_decimal);
+        let has_no_other = decimals.is_empty() && found.is_empty();
+        found.extend(if has_no_other { others } else { decimals });
+        found
     }
 
     /// Returns the conversion of the flow's money.
@@ -184,6 +212,7 @@ impl FlowDefinition {
             reporting: record.reporting_currency.clone(),
             fixed: stated.filter(|_| field.is_none()).cloned(),
             rates: record.rates.clone(),
+            is_minor: !record.rates.is_empty() && self.money_fields().any(is_minor),
         }
     }
 
@@ -253,7 +282,7 @@ mod tests {
         let fields = json!({
             currency: {"type": "string"},
             amount: {"type": "decimal"},
-            "net": {"type": "decimal"},
+            "rest": {"type": "decimal"},
         });
         serde_json::from_value(json!({"flow": "shop", "fields": fields, "record": record})).unwrap()
     }
@@ -268,7 +297,10 @@ mod tests {
             ("currency", "txn_amount"),
             ("currency", "order_value"),
             ("txn_currency", "TransactionAmt"),
-            ("billing_currency", "billing_amount"),
+            ("presentment_currency", "amount_total"),
+            ("iso_currency_code", "amount_authorized"),
+            ("currency_id", "total_incl_tax"),
+            ("cur", "gross"),
         ] {
             let flow = flow_with(currency, amount, json!({}));
             assert_eq!(flow.currency_field(), Some(currency));
@@ -280,7 +312,8 @@ mod tests {
     fn a_currency_finds_its_money_and_leaves_other_numbers_alone() {
         for (decimals, expected) in [
             ("betrag", "betrag"),
-            ("", "items score"),
+            ("betrag shipping_fee", "betrag shipping_fee"),
+            ("", "summa"),
             ("amount tip_amount amount_refunded", "amount amount_refunded tip_amount"),
             ("amount risk_value total_items amount_ratio", "amount"),
             ("amount settlement_amount usd_amount", "amount"),
@@ -290,6 +323,7 @@ mod tests {
                 "currency": {"type": "symbol"},
                 "settlement_currency": {"type": "symbol"},
                 "items": {"type": "int"},
+                "summa": {"type": "int"},
                 "score": {"type": "float"},
             });
             for name in decimals.split_whitespace() {
@@ -305,14 +339,32 @@ mod tests {
     }
 
     #[test]
+    fn amounts_in_minor_units_take_the_rates_of_whole_units() {
+        let rates = json!({"JPY": 0.0625, "USD": 0.5, "KWD": 2.5});
+        let record = json!({"reporting_currency": "EUR", "rates": rates});
+        let currencies = flow_with("currency", "amount_minor", record).currencies();
+
+        for (code, cents) in [("JPY", 6250.0), ("USD", 500.0), ("KWD", 250.0), ("EUR", 1000.0)] {
+            assert_eq!(currencies.convert(1000.0, code).amount, cents, "{code}");
+        }
+    }
+
+    #[test]
+    fn a_partys_currency_needs_its_money() {
+        let flow = flow_with("billing_currency", "billing_amount", json!({}));
+        assert_eq!(flow.currency_field(), Some("billing_currency"));
+        assert!(flow.money_fields().any(|name| name == "billing_amount"));
+    }
+
+    #[test]
     fn similar_names_do_not_count_and_a_statement_goes_first() {
         let similar = flow_with("card_currency", "amount_eur", json!({}));
         assert_eq!(similar.currency_field(), None);
         assert_eq!(similar.money_fields().count(), 0);
 
-        let stated = flow_with("ccy", "total", json!({"currency": "EUR", "amount": "net"}));
+        let stated = flow_with("ccy", "total", json!({"currency": "EUR", "amount": "rest"}));
         assert_eq!(stated.currency_field(), None);
-        assert_eq!(stated.money_fields().collect::<Vec<_>>(), ["net"]);
+        assert_eq!(stated.money_fields().collect::<Vec<_>>(), ["rest"]);
     }
 
     #[test]

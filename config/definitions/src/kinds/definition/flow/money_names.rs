@@ -1,82 +1,103 @@
 //! The names that suggest money or its currency, for flows and tables that declare neither.
 //!
-//! The last word says what a field is, and the words before it say whose: `txn_amount` is money, but
-//! `amount_ratio` and `total_items` are not.
+//! One word says what a field is, and the words before it say whose: `shipping_fee` is the money of the
+//! shipping. Lists of words have spaces between them.
 
 use std::collections::BTreeSet;
 
 use super::currency_code;
 use crate::cell::{parse_bool, split_name};
 
-const CURRENCY_WORDS: [&str; 8] =
-    ["currency", "currencycode", "ccy", "curr", "wahrung", "waehrung", "moneda", "devise"];
-const CURRENCY_SUFFIXES: [&str; 2] = ["code", "iso"];
+const CURRENCY_WORDS: &str = "currency currencycode ccy cur curr wahrung waehrung moneda devise";
+const CURRENCY_SUFFIXES: &str = "code iso id alpha numeric";
+/// Those who have a usual currency, which need not be that of the payment.
+const PARTY_WORDS: &str = "card issuer account customer user merchant shop store seller home base \
+    reporting settlement payout billing preferred default is has";
 
-const MONEY_WORDS: [&str; 8] =
-    ["amount", "totalamount", "amt", "price", "subtotal", "cost", "fee", "spend"];
+const MONEY_WORDS: &str = "amount totalamount amt price subtotal cost fee spend";
 /// These mean money only for a payment: `order_value` does, and `risk_value` does not.
-const QUANTITY_WORDS: [&str; 3] = ["total", "value", "sum"];
-const MONEY_SUFFIXES: [&str; 10] =
-    ["minor", "cents", "units", "in", "gross", "net", "due", "paid", "captured", "refunded"];
-const CONVERTED_WORDS: [&str; 4] = ["base", "converted", "reporting", "home"];
-const USUAL_CODES: [&str; 3] = ["usd", "eur", "gbp"];
+const QUANTITY_WORDS: &str = "total value sum gross net paid";
+const PAYMENT_WORDS: &str =
+    "payment transaction txn tx trx order charge purchase basket cart invoice grand";
+/// These make a number something else than money, as in `total_items` or `amount_ratio`.
+const MEASURE_WORDS: &str = "items item count quantity qty orders payments attempts visits ratio rate \
+    share percent pct score zscore log level rank band bucket limit threshold points days age weight id";
+const CONVERTED_WORDS: &str = "base converted reporting home normalized normalised \
+    usd eur gbp jpy chf cad aud nzd cny hkd sgd inr krw sek nok dkk pln czk huf brl mxn zar aed";
 
-const PAYMENT_WORDS: [&str; 13] = [
-    "payment",
-    "transaction",
-    "txn",
-    "tx",
-    "trx",
-    "order",
-    "charge",
-    "purchase",
-    "basket",
-    "cart",
-    "invoice",
-    "grand",
-    "total",
-];
+/// The ISO 4217 currencies whose minor unit is no hundredth.
+const WITHOUT_DECIMALS: &str =
+    "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF";
+const WITH_THREE_DECIMALS: &str = "BHD IQD JOD KWD LYD OMR TND";
 
-/// A name, divided into its last significant word and the words before it.
-struct NameParts {
-    /// Whose value it is, such as `billing`. It is empty for the payment itself.
-    owner: Vec<String>,
-    noun: String,
+fn is_among(word: &str, words: &str) -> bool {
+    words.split(' ').any(|known| known == word)
 }
 
-impl NameParts {
-    fn new(name: &str, suffixes: &[&str]) -> Option<Self> {
-        let mut owner = split_name(name);
-        let position = owner.iter().rposition(|word| !suffixes.contains(&word.as_str()))?;
-        let noun = owner.drain(position..).next()?;
-
-        owner.retain(|word| !PAYMENT_WORDS.contains(&word.as_str()));
-        Some(Self { owner, noun })
-    }
+fn has_any(name: &[String], words: &str) -> bool {
+    name.iter().any(|word| is_among(word, words))
 }
 
-/// Returns whose currency a name suggests, or `None` if it suggests no currency.
+/// Returns the words of a name without those that only say that it is the payment's.
+fn own_words(name: &str) -> Vec<String> {
+    let mut words = split_name(name);
+    words.retain(|word| !is_among(word, PAYMENT_WORDS));
+    words
+}
+
+/// Returns whose currency a name suggests, or `None` if it suggests no currency. The payment is an
+/// empty owner.
 pub(super) fn find_currency_owner(name: &str) -> Option<Vec<String>> {
-    let parts = NameParts::new(name, &CURRENCY_SUFFIXES)?;
-    CURRENCY_WORDS.contains(&parts.noun.as_str()).then_some(parts.owner)
+    let mut words = own_words(name);
+    words.retain(|word| !is_among(word, CURRENCY_SUFFIXES));
+    let noun = words.pop()?;
+    is_among(&noun, CURRENCY_WORDS).then_some(words)
 }
 
-/// Returns whose money a name suggests, or `None` if it suggests none, or converted money.
+/// Returns whether an owner has a currency of its own, as a card does.
+pub(super) fn is_party(owner: &[String]) -> bool {
+    has_any(owner, PARTY_WORDS)
+}
+
+/// Returns whose money a name suggests, in whatever currency, or `None` if it suggests no money.
 pub(super) fn find_money_owner(name: &str) -> Option<Vec<String>> {
-    let parts = NameParts::new(name, &MONEY_SUFFIXES)?;
-    let noun = parts.noun.as_str();
-    let is_quantity = parts.owner.is_empty() && QUANTITY_WORDS.contains(&noun);
-    let mut owner = parts.owner.iter().map(String::as_str);
-    let is_converted =
-        owner.any(|word| CONVERTED_WORDS.contains(&word) || USUAL_CODES.contains(&word));
+    let mut words = own_words(name);
+    let position = match words.first() {
+        Some(first) if is_among(first, QUANTITY_WORDS) => 0,
+        _ => words.iter().position(|word| is_among(word, MONEY_WORDS))?,
+    };
+    if has_any(&words[position..], MEASURE_WORDS) {
+        return None;
+    }
 
-    ((MONEY_WORDS.contains(&noun) || is_quantity) && !is_converted).then_some(parts.owner)
+    words.truncate(position);
+    Some(words)
 }
 
-/// Returns whether a name suggests money in any currency, as `amount_sek` does.
-pub(super) fn mentions_money(name: &str) -> bool {
-    let is_about_money = |word: &str| MONEY_WORDS.contains(&word) || USUAL_CODES.contains(&word);
-    find_money_owner(name).is_some() || split_name(name).iter().any(|word| is_about_money(word))
+/// Returns whether a name suggests money in one fixed currency, as `amount_eur` does.
+pub(super) fn is_converted(name: &str) -> bool {
+    has_any(&split_name(name), CONVERTED_WORDS)
+}
+
+/// Returns whether a name suggests a number that is no money, such as a count or a score.
+pub(super) fn is_measure(name: &str) -> bool {
+    has_any(&split_name(name), MEASURE_WORDS)
+}
+
+/// Returns whether a name suggests an amount in minor units, such as cents.
+pub(super) fn is_minor(name: &str) -> bool {
+    has_any(&split_name(name), "minor cents")
+}
+
+/// Returns how many minor units make one unit of a currency.
+pub(super) fn minor_units(code: &str) -> f64 {
+    if is_among(code, WITHOUT_DECIMALS) {
+        1.0
+    } else if is_among(code, WITH_THREE_DECIMALS) {
+        1000.0
+    } else {
+        100.0
+    }
 }
 
 /// Returns the column of a table that gives its column `money` several currencies, if there is one.
@@ -99,8 +120,8 @@ pub fn find_mixed_currencies<'a, 'c, Cells: Iterator<Item = &'c str>>(
     codes.remove("");
 
     // A column such as `amount_eur` is converted already.
-    let is_converted = split_name(money).iter().any(|word| codes.contains(&word.to_uppercase()));
-    (codes.len() > 1 && !is_converted).then_some(name)
+    let names_a_code = split_name(money).iter().any(|word| codes.contains(&word.to_uppercase()));
+    (codes.len() > 1 && !names_a_code).then_some(name)
 }
 
 #[cfg(test)]
