@@ -41,7 +41,7 @@ use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
 
 use batch::BatchOrder;
-pub use changes::plan::apply_offline;
+pub use changes::plan::{apply_offline, prepare_lists};
 pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;

@@ -52,8 +52,8 @@ pub use handle::{
     NewOutcomeInput, NodeBlobs, NodeReadiness, OUTCOMES_MAX, Outcomes, OwnId, ParsedRequest,
     PastEvent, PastRequest, PreparedOutcome, Proposal, Proposed, Readiness, Records, Regions,
     ReplayReport, Rollback, Rollouts, RowError, RowResult, RuntimeStatus, SENTINELS_ALERT,
-    Snapshot, VALKEY_ALERT, Windows, YOUNG_WINDOWS_ALERT, apply_offline, job_access, search,
-    too_many_outcomes,
+    Snapshot, VALKEY_ALERT, Windows, YOUNG_WINDOWS_ALERT, apply_offline, job_access, prepare_lists,
+    search, too_many_outcomes,
 };
 pub use handle::{
     NOTE_CHARS_MAX, UnitPage, UnitRecord, events, links, reviews, samples, screening, unit_files,

@@ -23,6 +23,8 @@ pub struct Forwarded<'a> {
     pub members: &'a Members,
     /// The applied catalogue of the leader.
     pub catalogue: &'a Catalogue,
+    /// The cluster's secret, under which nodes hash the sensitive values of lists.
+    pub unit_key: Option<crate::UnitKey>,
 }
 
 /// The leader's check of forwarded requests.

@@ -6,7 +6,7 @@ use tokio_rustls::rustls::crypto::ring;
 
 /// The secret key for hashes of units. It has no text form, so that no log line can show it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct UnitKey(pub(crate) [u8; 16]);
+pub struct UnitKey(pub [u8; 16]);
 
 impl UnitKey {
     /// Draws a key from the operating system.

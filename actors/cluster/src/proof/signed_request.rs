@@ -1,5 +1,6 @@
 //! Comparison of forwarded requests with what the operator signed.
 
+use verdict_actors::prepare_lists;
 use verdict_api::{MemberAction, RollbackRequest, RotationRequest, TimeResetRequest, TokenRequest};
 use verdict_config::definition::KEEP_DAYS_MAX;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
@@ -53,7 +54,7 @@ impl SignedRequest {
             return Err(invalid("the signed request changes nothing"));
         };
         match change {
-            SignedChange::Planned(intent) => check_plan(intent, forwarded, set),
+            SignedChange::Planned(intent) => check_intent(intent, forwarded, set),
             SignedChange::Rollback(rollback) => check_rollback(rollback, forwarded, set),
             SignedChange::Token(TokenRequest { valid_s, voter, why, .. }) => {
                 self.check_name_and_reason(set, None, why.as_deref().unwrap_or(TOKEN_REASON))?;
@@ -192,6 +193,21 @@ const fn member_command(change: &MemberChange) -> Option<MemberCommand> {
     }
 }
 
+/// Checks a change set against a signed request, whose lists the forwarding node may have prepared.
+fn check_intent(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Result<(), Denied> {
+    // Most requests stay as they were signed, and a long list takes seconds to hash.
+    let Err(denied) = check_plan(intent, forwarded, set) else { return Ok(()) };
+    let Intent::Changes(signed) = intent else { return Err(denied) };
+    if !signed.changes.iter().any(|change| change.kind == ObjectKind::List) {
+        return Err(denied);
+    }
+
+    let mut prepared = signed.clone();
+    let unit_key = forwarded.unit_key.map(|key| key.0);
+    prepare_lists(unit_key, forwarded.catalogue, &mut prepared).map_err(|_| denied)?;
+    check_plan(&Intent::Changes(prepared), forwarded, set)
+}
+
 /// Checks that a change set is the plan of a signed request, by planning that request here.
 fn check_plan(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Result<(), Denied> {
     if cluster_objects(set).any(|(_, object)| !is_planned(object)) {
@@ -210,7 +226,9 @@ fn check_plan(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Re
     // The forwarding node may have planned on an older catalogue. It then plans again.
     let mismatch = || {
         let detail = "the objects changed while the change was planned, or it is another one";
-        if intent.needs_plan(forwarded.catalogue) {
+        // The values that a patch removes depend on those that its list has.
+        let has_patch = set.changes.iter().any(|change| change.op == Op::Patch);
+        if has_patch || intent.needs_plan(forwarded.catalogue) {
             Denied::new(Code::ChangeConflict, detail)
         } else {
             another()

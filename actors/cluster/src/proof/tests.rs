@@ -6,7 +6,8 @@ use verdict_admin::{DecryptedKey, KeyFile, RequestEnvelope};
 use verdict_config::definition::{MembershipAudit, MembershipState, PendingRotation};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{
-    BlobRef, Change, Command, Member, Members, NoValidation, NodeAttributes, Propose, apply,
+    BlobRef, Change, Command, Member, Members, NoValidation, NodeAttributes, Propose, UnitKey,
+    apply,
 };
 
 use super::*;
@@ -15,6 +16,7 @@ use crate::membership::token::{StoredToken, token_object_name};
 use crate::request_ids::{audit_request_id, signed_request_name, token_request_id};
 
 const API_KEY: &str = "an operator's key";
+const UNIT_KEY: [u8; 16] = [7; 16];
 const LEARNER: u64 = 4;
 const VOTER: u64 = 2;
 /// The certificate authority that is trusted until the catalogue lists one.
@@ -125,6 +127,7 @@ impl TestLeader {
             claimed: &claimed,
             members: &self.members,
             catalogue: &self.catalogue,
+            unit_key: Some(UnitKey(UNIT_KEY)),
         })
     }
 
@@ -369,6 +372,41 @@ fn signed_changes_cannot_touch_cluster_objects() {
         let proof = leader.signed(LEARNER, 1, &body);
         let set = ChangeSet::new("r", "w", vec![Change::delete(ObjectKind::Member, name)]);
         assert_eq!(leader.change(LEARNER, &proof, set), INVALID, "{name}");
+    }
+}
+
+#[test]
+fn a_signed_patch_permits_its_hashes_and_spellings_but_no_other_value() {
+    let fields = json!({ "email": { "type": "string", "sensitive": true } });
+    let flow = json!({ "flow": "pay", "fields": fields, "rules": ["pay"] });
+    let rule = json!({ "id": "r", "when": "listed('l', email)", "then": { "outcome": "block" } });
+    let rules = json!({ "rule_set": "pay", "flow": "pay", "rules": [rule] });
+    let list = json!({ "entries": [{ "value": "Bo@example.com" }] });
+    let objects = vec![
+        Change::put(ObjectKind::Flow, "pay", flow.to_string()),
+        Change::put(ObjectKind::RuleSet, "pay", rules.to_string()),
+        Change::put(ObjectKind::List, "l", list.to_string()),
+    ];
+    let mut leader = TestLeader::new();
+    leader.applied(ChangeSet::new("shop", "w", objects));
+
+    let prepare = |body: &Json| {
+        let mut set = ChangeSet::new("r", "w", vec![Change::patch("l", body.to_string())]);
+        verdict_actors::prepare_lists(Some(UNIT_KEY), &leader.catalogue, &mut set).unwrap();
+        set
+    };
+    let block = json!({ "add": [{ "value": "anna@example.com" }] });
+    let removal = json!({ "remove": ["bo@example.com"] });
+    let other = json!({ "add": [{ "value": "cy@example.com" }] });
+    for (nonce, body) in [(1, block), (2, removal)] {
+        let change = json!({ "kind": "list", "name": "l", "op": "patch", "body": body });
+        let request = json!({ "request_id": "r", "why": "w", "changes": [change] });
+        let proof = leader.signed(LEARNER, nonce, &post("/v1/changes", &request));
+
+        let set = prepare(&body);
+        assert_ne!(set.changes[0].body, Some(body.to_string().into_bytes()));
+        assert_eq!(leader.change(LEARNER, &proof, set), Ok(()), "{body}");
+        assert_eq!(leader.change(LEARNER, &proof, prepare(&other)), Err(Code::ChangeConflict));
     }
 }
 

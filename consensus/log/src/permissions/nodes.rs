@@ -196,6 +196,7 @@ mod tests {
         let forwarded = Forwarded {
             from,
             proof: None,
+            unit_key: None,
             claimed: &claimed,
             members: &members,
             catalogue: &catalogue,
@@ -238,6 +239,7 @@ mod tests {
             let forwarded = Forwarded {
                 from,
                 proof: None,
+                unit_key: None,
                 claimed: &claimed,
                 members: &members,
                 catalogue: &catalogue,

@@ -357,7 +357,9 @@ impl PeerHandler {
         let Some(checks) = &self.core.options.proofs else { return Ok(()) };
         let (catalogue, _) = self.core.shared.applied_catalogue();
         let (members, claimed) = (&self.core.members(), &command.author);
-        let forwarded = Forwarded { from, proof, claimed, members, catalogue: &catalogue };
+        let unit_key = self.core.shared.unit_key();
+        let forwarded =
+            Forwarded { from, proof, claimed, members, catalogue: &catalogue, unit_key };
         command.author = checks.change(&forwarded, &command.change_set)?.without_proof();
         Ok(())
     }
@@ -367,7 +369,9 @@ impl PeerHandler {
         let Some(checks) = &self.core.options.proofs else { return Ok(()) };
         let (catalogue, _) = self.core.shared.applied_catalogue();
         let (members, claimed) = (&self.core.members(), &command.author);
-        let forwarded = Forwarded { from, proof, claimed, members, catalogue: &catalogue };
+        let unit_key = self.core.shared.unit_key();
+        let forwarded =
+            Forwarded { from, proof, claimed, members, catalogue: &catalogue, unit_key };
         checks.admits(&forwarded, &command.change_set)
     }
 
@@ -380,7 +384,9 @@ impl PeerHandler {
         let Some(checks) = &self.core.options.proofs else { return Ok(()) };
         let (catalogue, _) = self.core.shared.applied_catalogue();
         let (members, claimed) = (&self.core.members(), &Author::default());
-        let forwarded = Forwarded { from, proof, claimed, members, catalogue: &catalogue };
+        let unit_key = self.core.shared.unit_key();
+        let forwarded =
+            Forwarded { from, proof, claimed, members, catalogue: &catalogue, unit_key };
         checks.member(&forwarded, command)
     }
 

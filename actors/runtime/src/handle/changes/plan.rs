@@ -65,13 +65,26 @@ impl Changes<'_> {
         }
 
         let hash = move |core: &RuntimeCore| {
-            add_spellings(&core.log.catalogue(), &mut set);
-            hash_changes(core.log.unit_key(), &core.log.catalogue(), &mut set)
+            prepare_lists(core.log.unit_key(), &core.log.catalogue(), &mut set)
                 .map_err(ChangeRejected::Invalid)?;
             Ok(set)
         };
         self.handle.blocking("plan", hash).await
     }
+}
+
+/// Does what [`Changes::hash_secrets`] does on a given catalogue. The leader repeats this step to
+/// compare a forwarded change set with its signed request.
+///
+/// # Errors
+/// An alias that its list cannot take.
+pub fn prepare_lists(
+    unit_key: Option<[u8; 16]>,
+    catalogue: &Catalogue,
+    set: &mut ChangeSet,
+) -> Result<(), Faults> {
+    add_spellings(catalogue, set);
+    hash_changes(unit_key, catalogue, set)
 }
 
 /// Applies changes to a catalogue outside any cluster. It runs the checks of a node except the
