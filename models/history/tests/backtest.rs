@@ -327,6 +327,16 @@ fn a_control_group_is_no_change_and_estimates_what_a_looser_draft_lets_in() {
 }
 
 #[test]
+fn a_draft_does_not_let_in_what_its_base_approves() {
+    let mut backtest = start(declining(800), Some(declining(800)), json!({}));
+    let past = PastDecision { outcome: Some(Outcome::Decline), ..payment(0, 300) };
+    add(&mut backtest, labelled(&past, None));
+
+    let report = backtest.finish();
+    assert_eq!((report.declined, report.let_in.len()), (1, 0));
+}
+
+#[test]
 fn rejections_are_shown_and_users_texts_stay_texts() {
     let fields = json!({"card": {"type": "int", "sensitive": true}, "amount": {"type": "decimal"}});
     let draft =

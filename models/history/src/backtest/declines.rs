@@ -50,7 +50,8 @@ impl Declines {
         }
         self.count += 1;
         self.controls += u64::from(case.control_weight.is_some());
-        if seen.to >= Disposition::Decline {
+        // A base that is as mild, such as one with a shorter list, already lets the request in.
+        if seen.to >= seen.from.min(Disposition::Decline) {
             return;
         }
         let group = self.by_outcome.entry(seen.to).or_default();
