@@ -40,7 +40,7 @@ use crate::observation::Subscription;
 use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
 
-use batch::BatchOrder;
+use batch::{BatchOrder, StartQueue};
 pub use changes::plan::{apply_offline, prepare_lists};
 pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
@@ -195,6 +195,7 @@ impl Handle {
         let other = other.filter(|it| !served.has_windows_of(it));
         let other = other.as_ref().map(|other| &*other.flow);
         let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other, has_sources);
+        let starts = &StartQueue::new(core.options.batch_concurrency);
         let refusal = &OnceLock::<RuntimeError>::new();
         let last_start = options.timing.last_start().filter(|_| has_sources);
         let deciding = requests.into_iter().map(|request| {
@@ -216,10 +217,8 @@ impl Handle {
                     _ => None,
                 };
 
+                starts.pass().await;
                 let _end_signal = turn.wait().await;
-                // Most decisions wait for nothing. Without a pause, a batch would keep other
-                // requests from this thread.
-                tokio::task::yield_now().await;
                 // An item's time lacks the wait for its turn. The deadline applies to the whole batch.
                 let now = std::time::Instant::now();
                 let received = ahead.as_ref().and_then(|ahead| now.checked_sub(ahead.took));

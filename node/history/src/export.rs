@@ -93,6 +93,48 @@ impl<'r> Record<'r> {
     }
 }
 
+/// The characters of a decision id, and those at its start that hold the time of the decision.
+const ID_LENGTH: usize = 26;
+const ID_TIME_LENGTH: usize = 10;
+
+/// Returns a text that sorts by the millisecond in which a node made the decision of a row.
+fn id_time(row: &Row) -> Option<&str> {
+    let id = row.typed.as_ref()?.get("decision_id")?.as_str()?;
+    id.get(..ID_TIME_LENGTH).filter(|_| id.len() == ID_LENGTH)
+}
+
+/// The order of an export's decisions that share one time, as those of a batch do.
+///
+/// The times in their ids order them. Within a millisecond, only the file has the journal's order.
+#[derive(Default)]
+pub(crate) struct ExportOrder {
+    first_id_time: Option<String>,
+    last_at: Option<TimestampMs>,
+    is_newest_first: bool,
+    has_equal_times: bool,
+}
+
+impl ExportOrder {
+    /// Notes the next row of the file.
+    pub fn add(&mut self, row: &Row, at: TimestampMs) {
+        let Some(time) = id_time(row) else { return };
+        let first = self.first_id_time.get_or_insert_with(|| time.to_owned());
+        self.is_newest_first = time <= first.as_str();
+        self.has_equal_times |= self.last_at.replace(at) == Some(at);
+    }
+
+    /// Returns whether the file has rows of one time in reverse order.
+    pub const fn is_reversed(&self) -> bool {
+        self.is_newest_first && self.has_equal_times
+    }
+
+    /// Returns the sort key of a row among those of its time, or `None` if it is no record.
+    pub fn rank<'r>(&self, row: &'r Row, number: u64) -> Option<(&'r str, u64)> {
+        let time = id_time(row).filter(|_| self.first_id_time.is_some())?;
+        Some((time, if self.is_newest_first { u64::MAX - number } else { number }))
+    }
+}
+
 /// A named window of a flow, as records have it.
 pub(crate) struct RecordedWindow {
     pub position: usize,

@@ -16,7 +16,7 @@ use verdict_tables::{Fields, Progress, Row, TableReader};
 
 use crate::column::Column;
 use crate::exchange::{GivenWindows, ROW_COLUMN, RowWindows, read_extent};
-use crate::export::{RECORD_MEMBER, Record, RecordedWindow};
+use crate::export::{ExportOrder, RECORD_MEMBER, Record, RecordedWindow};
 use crate::extent::Extent;
 use crate::labelled::Labelled;
 use crate::outcomes::{FileOutcome, Outcomes, compare_times};
@@ -109,6 +109,7 @@ pub struct History {
     pub(crate) outcomes: Option<Outcomes>,
     /// The rows, if the file is in another order.
     sorted: Option<Sorted>,
+    export_order: ExportOrder,
     read: u64,
     /// The oldest and the newest time of a decision, without wild ones.
     pub span: Option<[TimestampMs; 2]>,
@@ -156,8 +157,13 @@ impl History {
         let reads_observed =
             has_records && definition.is_some() && outcomes.is_none() && label.is_none();
         let mut window_ids: Option<Vec<String>> = None;
+        let orders_records = table.has_attachment() && !options.keeps_order;
+        let mut export_order = ExportOrder::default();
         let mut each = |row: &Row, at| {
             times.add(at);
+            if orders_records {
+                export_order.add(row, at);
+            }
             let in_cell = parse_record(record.as_ref(), row);
             if let Some(record) = Record::of(row).or(in_cell.as_ref().map(Record)) {
                 let observed = record.outcomes(row.line, "").into_iter().filter(|_| reads_observed);
@@ -217,6 +223,7 @@ impl History {
             window_ids: window_ids.unwrap_or_default(),
             outcomes,
             sorted: None,
+            export_order,
             read: 0,
             span,
             newest,
@@ -229,6 +236,7 @@ impl History {
     }
 
     /// Sorts by time. Equal times go by id, short ones first, so that no order of the file matters.
+    /// In an export, they go by the order in which the nodes decided.
     fn sort(&mut self, progress: Progress<'_>) -> Result<(), Fault> {
         let mut sorter = Sorter::default();
         for number in 0_u64.. {
@@ -237,9 +245,10 @@ impl History {
             let at = self.chronicle.time_of(&row).map_or(i64::MIN, |at| at.0);
             let id =
                 self.id.as_ref().and_then(|id| id.recorded_text(&row).or_else(|| id.text(&row)));
-            let id = id.unwrap_or_default();
+            let rank = self.export_order.rank(&row, number);
+            let (id, position) = rank.unwrap_or((id.unwrap_or_default(), number));
             let (at, length) = ((at ^ i64::MIN).to_be_bytes(), (id.len() as u32).to_be_bytes());
-            let key = [&at[..], &length, id.as_bytes(), &number.to_be_bytes()].concat();
+            let key = [&at[..], &length, id.as_bytes(), &position.to_be_bytes()].concat();
             sorter::encode(key, &row, &number)
                 .and_then(|it| sorter.push(it))
                 .map_err(disk_fault)?;
@@ -269,7 +278,7 @@ impl History {
     /// Returns whether the file is in the order of time.
     #[must_use]
     pub fn is_in_order(&self) -> bool {
-        !self.problems.0.contains_key(&ProblemKind::OutOfOrder)
+        !self.problems.0.contains_key(&ProblemKind::OutOfOrder) && !self.export_order.is_reversed()
     }
 
     /// Returns whether the file is a part of a history, whose rows come with their windows.

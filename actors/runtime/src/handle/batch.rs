@@ -4,7 +4,8 @@
 
 use std::collections::HashMap;
 
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
+use tokio::task::coop::unconstrained;
 use verdict_decisions::{CompiledFlow, DecideRequest};
 use verdict_journal::{Journal, SeriesId};
 
@@ -28,6 +29,32 @@ pub(super) struct BatchTurn {
     end_signal: Option<watch::Sender<()>>,
     /// Whether the request asks its sources before it waits.
     pub asks_ahead: bool,
+}
+
+/// The queue in which requests start in the order of their batch. They share one `as_of`, so a
+/// backtest of a new window has only the order of their records.
+pub(super) struct StartQueue {
+    /// The number of started requests. The lock is fair.
+    started: Mutex<usize>,
+    requests_per_pause: usize,
+}
+
+impl StartQueue {
+    pub(super) fn new(requests_per_pause: usize) -> Self {
+        Self { started: Mutex::new(0), requests_per_pause }
+    }
+
+    /// Waits for the requests that have entered earlier.
+    pub(super) async fn pass(&self) {
+        // Tokio resumes paused futures in reverse order, so only the holder of the lock may pause.
+        let mut started = unconstrained(self.started.lock()).await;
+        // Most decisions wait for nothing. Without a pause, a batch would keep other requests from
+        // this thread.
+        if started.is_multiple_of(self.requests_per_pause) {
+            tokio::task::yield_now().await;
+        }
+        *started += 1;
+    }
 }
 
 impl<'a> BatchOrder<'a> {
@@ -77,8 +104,30 @@ impl BatchTurn {
     pub(super) async fn wait(self) -> Option<watch::Sender<()>> {
         for mut end in self.earlier_ends {
             // An error means that the sender was dropped, so the other request has ended.
-            drop(end.changed().await);
+            drop(unconstrained(end.changed()).await);
         }
         self.end_signal
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures::StreamExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_start_in_the_order_of_their_batch() {
+        let queue = &StartQueue::new(200);
+        let started = &Cell::new(0_usize);
+        let requests = (0..500).map(|_| async move {
+            queue.pass().await;
+            started.replace(started.get() + 1)
+        });
+
+        let positions: Vec<usize> = futures::stream::iter(requests).buffered(200).collect().await;
+        assert!(positions.is_sorted(), "{positions:?}");
     }
 }

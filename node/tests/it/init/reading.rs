@@ -164,6 +164,25 @@ fn headers_may_be_in_capitals() {
 }
 
 #[test]
+fn an_export_of_a_batch_is_counted_in_the_order_of_its_decisions() {
+    let folder = files("", "");
+    let mut lines = String::new();
+    // Newest first. The random end of an id says nothing about the order.
+    for (millisecond, random) in [(2, 5), (1, 3), (1, 9), (1, 6)] {
+        let id = format!("01MBY4YWS{millisecond}000ZFNMB4T3YHW7{random}");
+        let record = json!({
+            "decision": {"decision_id": id, "as_of": "2026-01-01", "outcome": "approve"},
+            "flow_hash": "00", "input": {"card_no": "c"}, "observed": [],
+        });
+        writeln!(lines, "{record}").unwrap();
+    }
+    fs::write(folder.path().join("e.jsonl"), lines).unwrap();
+
+    let line = FEATURES.replace("p.csv", "e.jsonl");
+    assert_eq!(read(folder.path(), &line, "tries").0, "3,2,1,0");
+}
+
+#[test]
 fn an_export_gives_its_labels_and_the_windows_that_have_not_changed() {
     let folder = files("", "");
     let folder = folder.path();
