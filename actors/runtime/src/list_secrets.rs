@@ -62,6 +62,11 @@ impl<'a> ListSecrets<'a> {
     /// Returns the hashes of a single value: one for each of its normal forms. A range, a domain and a
     /// value that can never match have none.
     fn hash(&self, value: &str) -> Vec<String> {
+        // The leader refuses two values on two lines, which it could not see in a hash.
+        if value.trim().contains(['\n', '\r']) {
+            return Vec::new();
+        }
+
         let fields = &self.readers.fields;
         let is_single = fields.iter().all(|field| matching::is_single(value, self.subject(field)))
             && fields.iter().any(|field| self.single_value(field, value).is_some());

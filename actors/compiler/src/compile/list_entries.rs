@@ -210,6 +210,9 @@ mod tests {
 
         let rows = add(&rows, "203.0.113.0/24", 2);
         assert!(check_newest_rows(&list_id("blocked_ip"), &rows).is_empty());
+
+        let unwritable = add(&rows, "a\nb", 3);
+        assert_eq!(check_newest_rows(&list_id("blocked_cards"), &unwritable).len(), 1);
     }
 
     #[test]

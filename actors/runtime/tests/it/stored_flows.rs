@@ -192,8 +192,6 @@ async fn records_replay_with_their_version_of_a_patched_list() {
         assert_eq!(json_of(&response)["rules"]["hits"], hits);
         responses.push(response);
     }
-    let unwritable = Change::patch("blocked_cards", r#"{"add":[{"value":"a\nb"}]}"#);
-    assert!(propose(&node.handle, "bad", vec![unwritable]).await.is_err());
     trim_history(&node.handle, responses[2].revision).await;
     let node = drain_and_restart(node).await;
     for response in responses {

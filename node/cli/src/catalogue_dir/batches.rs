@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn large_values_are_split_by_size() {
-        let body = format!("{{\"a\":\"{}\"}}", "x".repeat(20 << 20));
+        let body = format!("{{\"a\":\"{}\"}}", "x".repeat(STORED_BYTES_MAX as usize / 2));
         let changes: Vec<Change> =
             (0..3).map(|number| put(ObjectKind::List, &format!("l{number}"), &body)).collect();
         assert_eq!(batches(changes).len(), 3);
