@@ -18,7 +18,7 @@ use crate::expression::{AtomKind, Condition, Search, Type};
 use crate::keywords::{KeywordHits, KeywordScratch};
 use crate::list_edits::ListView;
 use crate::resources::Resources;
-use crate::{Evaluation, FactValues, Scratch, Slot, UnknownCause};
+use crate::{Evaluation, FactValues, Slot, UnknownCause};
 
 pub(crate) use cache::EvaluationCache;
 pub(crate) use term::Operand;
@@ -335,7 +335,7 @@ impl Resources {
         &self,
         fields: &Facts,
         as_of: TimestampMs,
-        scratch: &mut Scratch,
+        cache: &mut EvaluationCache,
     ) {
         let facts = FactValues {
             fields,
@@ -345,7 +345,7 @@ impl Resources {
             derived_from: self.derived_from,
             windows_from: self.windows_from,
         };
-        Evaluator::new(self, facts, as_of, &mut scratch.cache).look_up_all_lists();
+        Evaluator::new(self, facts, as_of, cache).look_up_all_lists();
     }
 }
 

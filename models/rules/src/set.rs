@@ -44,7 +44,7 @@ impl CompiledRuleSet {
 
     /// Makes every look-up in lists that the fields allow, so that a record has its result.
     pub fn look_up_all_lists(&self, fields: &Facts, as_of: TimestampMs, scratch: &mut Scratch) {
-        self.resources.look_up_all_lists(fields, as_of, scratch);
+        self.resources.look_up_all_lists(fields, as_of, &mut scratch.cache);
     }
 
     /// Returns the list and the field of each call of `listed`.

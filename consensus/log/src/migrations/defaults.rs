@@ -8,14 +8,12 @@ mod tests;
 use serde_json::{Value as Json, json};
 use verdict_config::ObjectKind;
 
+use super::entries::MIGRATION_AUTHOR;
 use crate::apply::replace_objects;
 use crate::catalogue::Catalogue;
 use crate::command::Change;
 use crate::digest::ContentHash;
 use crate::rollouts;
-
-/// The author of a migration in the history.
-pub(super) const MIGRATION_AUTHOR: &str = "duty:migration";
 
 /// The kinds whose values this migration can change.
 const KINDS: [ObjectKind; 2] = [ObjectKind::Flow, ObjectKind::RuleSet];

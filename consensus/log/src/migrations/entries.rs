@@ -6,6 +6,9 @@
 /// The version of the replicated state that this program writes.
 pub const CLUSTER_VERSION: u16 = 14;
 
+/// The author of a migration in the history.
+pub(super) const MIGRATION_AUTHOR: &str = "duty:migration";
+
 /// The most history entries, and the most request ids, that one change drops because of their age.
 const TRIMMED_BY_AGE_MAX: usize = 64;
 

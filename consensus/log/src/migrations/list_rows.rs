@@ -8,7 +8,7 @@ use verdict_config::definition::{
 };
 use verdict_config::{ObjectId, ObjectKind};
 
-use super::defaults::MIGRATION_AUTHOR;
+use super::entries::MIGRATION_AUTHOR;
 use crate::catalogue::{Catalogue, ChangeHead, HistoryEntry};
 use crate::command::Change;
 

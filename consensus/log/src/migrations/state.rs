@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use verdict_config::{ObjectId, ObjectKind};
 
-use super::defaults::{self, MIGRATION_AUTHOR};
+use super::defaults;
 use super::entries::CLUSTER_VERSION;
+use super::entries::MIGRATION_AUTHOR;
 use super::{arms, key_scopes, list_rows, objects};
 use crate::apply::{LogPosition, apply_unchecked, replace_objects};
 use crate::catalogue::{Catalogue, FormerFields};
