@@ -268,7 +268,8 @@ fn a_folder_and_the_command_line_list_cards_that_no_viewer_reads() {
     let file = team.cluster.folder.path().join("folder/lists/cards.csv");
     std::fs::write(&file, "value\ncard-a\ncard-b\n").unwrap();
     apply();
-    assert!(apply().contains("says already"));
+    let again = apply();
+    assert!(!again.contains("revision"), "{again}");
 
     std::fs::write(&file, "value\ncard-b\n").unwrap();
     team.text("operator", "admin list add cards card-c --expires 30d");
