@@ -435,7 +435,7 @@ export interface components {
             };
             /** @description The sum of amount times risk over the decisions, each rounded to two digits. */
             expected_loss: number;
-            /** @description A hash of the first decision's reason codes. */
+            /** @description A hash of its decisions' reason codes. If they differ, `+` joins their hashes. */
             pattern: string;
             /** @description The time of its opening. */
             opened_at: components["schemas"]["Timestamp"];
@@ -531,7 +531,7 @@ export interface components {
             };
             /** @description The sum of amount times risk over the decisions, each rounded to two digits. */
             expected_loss: number;
-            /** @description A hash of the first decision's reason codes. */
+            /** @description A hash of its decisions' reason codes. If they differ, `+` joins their hashes. */
             pattern: string;
             /** @description The time of its opening. */
             opened_at: components["schemas"]["Timestamp"];
