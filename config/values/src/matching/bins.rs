@@ -32,9 +32,8 @@ impl<'t> BinRange<'t> {
     /// six digits of which the range has only a part.
     pub fn keys(&self) -> Vec<String> {
         let width = self.first.len();
-        let (Ok(mut next), Ok(last)) = (self.first.parse::<u32>(), self.last.parse::<u32>()) else {
-            return Vec::new();
-        };
+        let Ok(mut next) = self.first.parse::<u32>() else { return Vec::new() };
+        let Ok(last) = self.last.parse::<u32>() else { return Vec::new() };
 
         let mut keys = Vec::new();
         while next <= last {

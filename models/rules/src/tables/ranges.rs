@@ -46,9 +46,9 @@ impl KeyRange {
             return Self::between(parse_address(first)?, parse_address(last)?);
         }
 
-        let (Ok(low), Ok(high)) = (first.parse::<u128>(), last.parse::<u128>()) else {
-            return Self::between(parse_address(first)?, parse_address(last)?);
-        };
+        let as_addresses = || Self::between(parse_address(first)?, parse_address(last)?);
+        let Ok(low) = first.parse::<u128>() else { return as_addresses() };
+        let Ok(high) = last.parse::<u128>() else { return as_addresses() };
         match (u32::try_from(low), u32::try_from(high)) {
             (Ok(low), Ok(high)) => {
                 Self::between(Ipv4Addr::from(low).into(), Ipv4Addr::from(high).into())
