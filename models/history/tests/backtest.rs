@@ -488,7 +488,7 @@ fn ignored_declines_get_a_warning_and_shadow_mode_has_all_labels() {
 /// Runs three payments in three currencies, each as a part of its own.
 fn run_currencies(record: &Json, options: &Json) -> BacktestReport {
     let fields = json!({"card": {"type": "symbol"}, "amount": {"type": "decimal"}, "currency": {"type": "symbol"},
-        "fee": {"type": "decimal", "unit": "money"}, "net": {"type": "decimal"}});
+        "fee": {"type": "decimal", "unit": "money"}, "margin": {"type": "decimal"}});
     let begin = || {
         let rules = json!([above(1, json!({"outcome": "decline"}))]);
         start(timeline(rules, json!({"fields": fields, "record": record})), None, options.clone())
@@ -498,7 +498,7 @@ fn run_currencies(record: &Json, options: &Json) -> BacktestReport {
     for (amount, currency) in [(10, "EUR"), (20, "usd"), (4_000, "JPY")] {
         let mut past = payment(0, amount);
         past.input.insert("currency".to_owned(), currency.into());
-        past.input.extend(["fee", "net"].map(|name| (name.to_owned(), json!(2))));
+        past.input.extend(["fee", "margin"].map(|name| (name.to_owned(), json!(2))));
 
         let mut part = begin();
         add(&mut part, labelled(&past, GOOD));
@@ -521,7 +521,7 @@ fn currencies_are_converted_or_kept_apart() {
     let fees = run_currencies(&rates, &json!({"money": "fee"}));
     assert_eq!(stopped(&fees), json!({"EUR": 3.0, "JPY": 2.0}));
 
-    let unmarked = run_currencies(&rates, &json!({"money": "net"}));
+    let unmarked = run_currencies(&rates, &json!({"money": "margin"}));
     assert_eq!(stopped(&unmarked), json!({"EUR": 2.0, "JPY": 2.0, "USD": 2.0}));
     assert_eq!((unmarked.total.amount, unmarked.mixes_currencies), (0.0, true));
 

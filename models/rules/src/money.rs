@@ -4,6 +4,7 @@
 //! currency. Every other amount counts under a key that also holds its currency.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use rust_decimal::Decimal;
@@ -21,7 +22,8 @@ pub const MIXED_SUFFIX: &str = "__mixed";
 /// The money of a flow's requests.
 #[derive(Debug, PartialEq)]
 pub struct FlowMoney {
-    amounts: Vec<u32>,
+    /// Each field with money, and its conversion.
+    amounts: BTreeMap<u32, Currencies>,
     currency: Option<u32>,
     currencies: Currencies,
     rated_suffix: String,
@@ -41,8 +43,9 @@ impl FlowMoney {
     #[must_use]
     pub fn new(flow: &FlowDefinition, schema: &Schema) -> Self {
         let currencies = flow.currencies();
+        let conversion = |name| Some((schema.slot(name)?, currencies.clone().of_field(name)));
         Self {
-            amounts: flow.money_fields().filter_map(|name| schema.slot(name)).collect(),
+            amounts: flow.money_fields().filter_map(conversion).collect(),
             currency: flow.currency_field().and_then(|name| schema.slot(name)),
             rated_suffix: rated_suffix(&currencies),
             currencies,
@@ -52,8 +55,12 @@ impl FlowMoney {
     /// Returns the money by which this flow reads a window that counts another flow.
     pub(crate) fn with_rates_of(&self, counted: &Self) -> Option<Self> {
         let currencies = self.currencies.with_rates_of(&counted.currencies)?;
+        let amounts = self
+            .amounts
+            .iter()
+            .filter_map(|(slot, own)| Some((*slot, own.with_rates_of(&counted.currencies)?)));
         Some(Self {
-            amounts: self.amounts.clone(),
+            amounts: amounts.collect(),
             currency: self.currency,
             currencies,
             rated_suffix: counted.rated_suffix.clone(),
@@ -74,13 +81,13 @@ impl FlowMoney {
 
     /// Returns whether a field is converted into a reporting currency.
     pub(crate) fn converts(&self, slot: u32) -> bool {
-        self.currencies.reporting.is_some() && self.amounts.contains(&slot)
+        self.currencies.reporting.is_some() && self.amounts.contains_key(&slot)
     }
 
     /// Returns whether a window of this flow would mix currencies if it took amounts as they are.
     pub(crate) fn would_mix(&self, function: WindowFunction, key: &[u32], value: u32) -> bool {
         function != WindowFunction::Distinct
-            && self.amounts.contains(&value)
+            && self.amounts.contains_key(&value)
             && self.currency.is_some_and(|currency| !key.contains(&currency))
     }
 
@@ -120,19 +127,22 @@ impl FlowMoney {
         Value::Set(parts)
     }
 
-    /// Converts an amount into the reporting currency. It keeps its type, so an int is rounded.
+    /// Converts the amount of a field into the reporting currency. It keeps its type, so an int is rounded.
     /// Without a rate it stays as it is. A recount passes the flow that decided, whose rate goes first.
     #[must_use]
     pub fn convert(
         &self,
+        field: u32,
         amount: &Value,
         currency: Option<&Value>,
         decided_by: Option<&FlowDefinition>,
     ) -> Value {
         let code = code_of(currency);
-        let current = self.currencies.convert(1.0, &code);
+        let currencies = self.amounts.get(&field).unwrap_or(&self.currencies);
+        let current = currencies.convert(1.0, &code);
         let earlier = decided_by.filter(|_| !current.lacks_rate);
-        let rate = earlier.and_then(|flow| self.rate_in(flow, &code)).unwrap_or(current.amount);
+        let rate =
+            earlier.and_then(|flow| rate_in(flow, currencies, &code)).unwrap_or(current.amount);
         if rate == 1.0 {
             return amount.clone();
         }
@@ -147,14 +157,14 @@ impl FlowMoney {
             other => other.clone(),
         }
     }
+}
 
-    /// Returns the rate of a currency in another version of the flow with the same reporting currency.
-    fn rate_in(&self, flow: &FlowDefinition, code: &str) -> Option<f64> {
-        let record = &flow.record.0;
-        let currency = self.currencies.original(code);
-        let rate = self.currencies.scale_rate(*record.rates.get(currency)?, currency);
-        (record.reporting_currency == self.currencies.reporting).then_some(rate)
-    }
+/// Returns the rate of a currency in another version of the flow with the same reporting currency.
+fn rate_in(flow: &FlowDefinition, currencies: &Currencies, code: &str) -> Option<f64> {
+    let record = &flow.record.0;
+    let currency = currencies.original(code);
+    let rate = currencies.scale_rate(*record.rates.get(currency)?, currency);
+    (record.reporting_currency == currencies.reporting).then_some(rate)
 }
 
 /// Returns a short digest of the currencies with a rate, because each series hashes this text.

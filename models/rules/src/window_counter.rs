@@ -225,7 +225,9 @@ impl WindowCounter {
             return Some((key, value.cloned()));
         };
         let currency = money.currency_field().and_then(|slot| facts.get(slot));
-        let value = value.map(|amount| money.convert(amount, currency, decided_by));
+        let amount = self.value.zip(value);
+        let value =
+            amount.map(|(field, amount)| money.convert(field, amount, currency, decided_by));
         Some((money.key(key, currency), value))
     }
 }

@@ -95,6 +95,7 @@ impl FeatureRows<'_> {
             .filter(|it| !it.is_sensitive);
         let unit = flow.definition().unit.as_ref().and_then(|name| flow.column(name));
         let rates = flow.definition().currencies();
+        let rates = rates.of_field(flow.definition().money().unwrap_or_default());
         let currency = rates.field.as_ref().and_then(|name| flow.column(name));
         let mut arrivals = Arrivals::default();
         while let Some(FeatureRow { row, session, is_warm }) = self.read(progress)? {

@@ -254,7 +254,9 @@ impl CompiledFlow {
             };
             if let Some(money) = &read.money {
                 let currency = read.currency_field().and_then(&value_of);
-                value = value.map(|amount| money.convert(&amount, currency.as_ref(), decided_by));
+                value = read.value_field.zip(value).map(|(field, amount)| {
+                    money.convert(field, &amount, currency.as_ref(), decided_by)
+                });
             }
             let value = read.event_value(value.as_ref()).cloned();
             Some(WindowEvent { read: Arc::clone(read), key, value, at })

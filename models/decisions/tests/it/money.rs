@@ -62,6 +62,13 @@ fn an_amount_with_a_rate_counts_in_the_reporting_currency() {
 }
 
 #[test]
+fn a_fee_in_cents_leaves_the_amount_in_whole_units() {
+    let mut world = world(rates());
+    world.flow["fields"]["fee_cents"] = json!({"type": "int"});
+    assert_eq!(event_of(&world, payment(3_000, "JPY")).value, Some(decimal("18.3")));
+}
+
+#[test]
 fn without_rates_each_currency_has_its_own_series() {
     let world = world(json!({}));
     let key = |currency| event_of(&world, payment(20, currency)).key;

@@ -136,6 +136,8 @@ impl Plan {
                 names.find(|name| check_money(flows, name).is_ok()).map(str::to_owned)
             }
         };
+        let currencies = currencies.of_field(money.as_deref().unwrap_or_default());
+
         if segments.len() > SEGMENT_COLUMNS_MAX {
             let message = format!("segment by at most {SEGMENT_COLUMNS_MAX} columns");
             return Err(Fault::new(Code::LimitExceeded, "segments", message));

@@ -96,7 +96,7 @@ impl MoneyField {
     #[must_use]
     pub fn of(flow: &FlowDefinition) -> Option<Self> {
         let name = flow.amount_field().or_else(|| flow.money())?.to_owned();
-        let money = Self { name, currencies: flow.currencies() };
+        let money = Self { currencies: flow.currencies().of_field(&name), name };
 
         let is_sensitive =
             flow.fields.iter().any(|(name, field)| field.is_sensitive() && money.reads(name));

@@ -139,7 +139,7 @@ impl<'a> Evaluator<'a, '_> {
                 self.charge(cost::DECIMAL);
                 let currency = money.currency_field().and_then(|field| self.facts.get(field));
                 let amount = self.value(*slot)?;
-                match money.convert(amount, currency, None) {
+                match money.convert(*slot, amount, currency, None) {
                     Value::Int(number) => Ok(Operand::Int(number)),
                     Value::Decimal(number) => Ok(Operand::Decimal(number)),
                     Value::Float(number) => Ok(Operand::Float(number)),

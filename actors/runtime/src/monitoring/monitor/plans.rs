@@ -37,7 +37,8 @@ impl FlowPlan {
         let schema = compiled.schema();
         let amount = monitor.costs.as_ref().and_then(|costs| costs.amount.as_deref());
         let is_money = compiled.definition().money_fields().any(|name| Some(name) == amount);
-        let currencies = is_money.then(|| compiled.definition().currencies());
+        let money = amount.filter(|_| is_money);
+        let currencies = money.map(|name| compiled.definition().currencies().of_field(name));
 
         let mut hidden = monitor.fields();
         hidden.retain(|(_, read)| {

@@ -47,6 +47,12 @@ pub struct Currencies {
 }
 
 impl Currencies {
+    /// Returns the conversion of one field. Its name says whether it is in minor units.
+    #[must_use]
+    pub fn of_field(self, name: &str) -> Self {
+        Self { is_minor: is_minor(name), ..self }
+    }
+
     /// Returns the value of one unit of each currency in the reporting currency.
     #[must_use]
     pub const fn rates(&self) -> &BTreeMap<String, f64> {
@@ -93,7 +99,7 @@ impl Currencies {
             Some(_) => None,
             None => Some(self.fixed.as_ref().or(counted.reporting.as_ref())?.clone()),
         };
-        Some(Self { field: self.field.clone(), fixed, ..counted.clone() })
+        Some(Self { field: self.field.clone(), fixed, is_minor: self.is_minor, ..counted.clone() })
     }
 }
 
@@ -200,7 +206,7 @@ impl FlowDefinition {
         found
     }
 
-    /// Returns the conversion of the flow's money.
+    /// Returns the conversion of the amount that the flow's records sum.
     #[must_use]
     pub fn currencies(&self) -> Currencies {
         let record = &self.record.0;
@@ -212,7 +218,7 @@ impl FlowDefinition {
             reporting: record.reporting_currency.clone(),
             fixed: stated.filter(|_| field.is_none()).cloned(),
             rates: record.rates.clone(),
-            is_minor: !record.rates.is_empty() && self.money_fields().any(is_minor),
+            is_minor: self.amount_field().is_some_and(is_minor),
         }
     }
 
@@ -343,7 +349,9 @@ mod tests {
         let rates = json!({"JPY": 0.0625, "USD": 0.5, "KWD": 2.5});
         let record = json!({"reporting_currency": "EUR", "rates": rates});
         let currencies = flow_with("currency", "amount_minor", record).currencies();
+        assert_eq!(currencies.clone().of_field("amount").convert(1000.0, "JPY").amount, 62.5);
 
+        let currencies = currencies.of_field("amount_minor");
         for (code, cents) in [("JPY", 6250.0), ("USD", 500.0), ("KWD", 250.0), ("EUR", 1000.0)] {
             assert_eq!(currencies.convert(1000.0, code).amount, cents, "{code}");
         }
