@@ -31,9 +31,15 @@ class Node:
             with contextlib.suppress(ProcessLookupError):
                 os.sched_setaffinity(int(thread.name), {1})
 
+    def get(self, path: str) -> Any:
+        return self.call(path, None)
+
     def post(self, path: str, body: object) -> Any:
+        return self.call(path, json.dumps(body).encode())
+
+    def call(self, path: str, body: bytes | None) -> Any:
         headers = {"X-API-Key": self.key, "Content-Type": "application/json"}
-        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", json.dumps(body).encode(), headers)
+        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", body, headers)
         with urllib.request.urlopen(request, timeout=120) as response:
             return json.load(response)
 

@@ -222,6 +222,7 @@ impl Comparison {
                 // The hash of a flow does not cover its flags.
                 decided_by: Some(if is_of_base(&origin) { base_hash } else { [0; 32] }),
                 recorded: &recorded,
+                scores: &decided.scores,
                 ..Case::new(&past, decided.facts)
             };
             let compared = backtest.add(case, [&models, &models]);

@@ -12,9 +12,10 @@ use verdict_actors::job_access::{
 };
 use verdict_actors::labels::{OutcomeReader, Standing, Subject, is_mature};
 use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
+use verdict_config::model::ModelScores;
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
-use verdict_decisions::record::StoredValue;
+use verdict_decisions::record::{StoredCall, StoredValue};
 use verdict_decisions::{DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
@@ -98,6 +99,8 @@ pub(super) struct Decided {
     pub is_degraded: bool,
     /// The results that people's entries of lists have changed.
     pub list_results: Vec<u8>,
+    /// The scores of its models, by their names.
+    pub scores: Vec<(String, ModelScores)>,
 }
 
 /// The properties of a decision that determine which of its window values a job can use.
@@ -123,11 +126,28 @@ impl Page {
     }
 }
 
+impl Decided {
+    fn bytes(&self) -> usize {
+        let scores = self.scores.iter().map(|(_, output)| size_of_val(&*output.scores));
+        size_of_val(&*self.windows) + size_of_val(&*self.scores) + scores.sum::<usize>()
+    }
+}
+
+/// Returns the scores in a record by the model's name, unless that model has scored several rows.
+fn read_scores(open: &OpenRecord) -> Vec<(String, ModelScores)> {
+    let read = |call: &StoredCall| {
+        let alike = open.calls.iter().filter(|other| other.content_hash == call.content_hash);
+        let (name, _) = call.model.split_once('@').filter(|_| alike.count() == 1)?;
+        Some((name.to_owned(), call.result.as_ref().ok()?.into()))
+    };
+    open.calls.iter().filter_map(read).collect()
+}
+
 impl Entry {
     /// Estimates the size in memory.
     pub fn bytes(&self) -> usize {
-        let windows = self.decided.as_ref().map_or(0, |it| size_of_val(&*it.windows));
-        size_of::<Self>() + self.input.len() + self.unit.as_ref().map_or(0, |it| it.len()) + windows
+        let decided = self.decided.as_ref().map_or(0, Decided::bytes);
+        size_of::<Self>() + self.input.len() + self.unit.as_ref().map_or(0, |it| it.len()) + decided
     }
 
     /// Returns `None` for an imported event.
@@ -337,6 +357,7 @@ impl Reader<'_> {
             is_degraded: open.rules_failure.is_some()
                 || open.calls.iter().any(|call| call.result.is_err()),
             list_results: record.list_results().to_vec(),
+            scores: read_scores(open),
             facts,
         };
         Ok(Entry {

@@ -14,6 +14,7 @@ use std::borrow::Cow;
 
 use self::bins::BinRange;
 pub use self::networks::{NetworkLengths, network_of, parse_address, parse_network};
+use crate::cell::split_name;
 use crate::csv::describe_spreadsheet_error;
 
 /// The kind of value that a list is compared with. The digits of a BIN look like those of any id, so
@@ -35,7 +36,7 @@ impl Subject {
     /// Returns the subject of the first name that has one, such as `card_bin` or `blocked_ips`.
     #[must_use]
     pub fn from_names(names: &[&str]) -> Self {
-        let mut words = names.iter().flat_map(|name| split_words(name));
+        let mut words = names.iter().flat_map(|name| split_name(name));
         words.find_map(|word| Self::from_word(&word)).unwrap_or_default()
     }
 
@@ -47,20 +48,6 @@ impl Subject {
             _ => None,
         }
     }
-}
-
-/// Returns the words of `card_bin6` or `cardBin` in lower case.
-fn split_words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    let mut follows_lower_case = false;
-    for letter in name.chars() {
-        if follows_lower_case && letter.is_ascii_uppercase() {
-            spaced.push(' ');
-        }
-        spaced.push(letter.to_ascii_lowercase());
-        follows_lower_case = letter.is_ascii_lowercase();
-    }
-    spaced.split(|letter: char| !letter.is_ascii_alphabetic()).map(str::to_owned).collect()
 }
 
 /// Returns the one spelling of an address, a network, a range, a whole number or a domain. Any other

@@ -1,5 +1,7 @@
 //! Model manifests (`model.json`) and the rows that models read.
 
+use std::collections::BTreeMap;
+
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
@@ -156,6 +158,22 @@ pub struct ModelManifest {
     /// The probabilities for the levels medium, high and critical that its validation suggests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub levels: Option<[f64; 3]>,
+}
+
+/// The metric with the time of the newest decision that a learning job has seen, in milliseconds.
+pub const DECISIONS_UNTIL_KEY: &str = "decisions_until_ms";
+/// The prefix of the metrics from a learning job's test. The others come from a random part of the
+/// training rows, with drawn labels for declines, and look better.
+pub const TEST_PREFIX: &str = "test.";
+
+/// Returns some of a manifest's metrics on rows that the model had not learnt.
+#[must_use]
+pub fn held_out_metrics(metrics: &IndexMap<String, f64>, names: &[&str]) -> BTreeMap<String, f64> {
+    let is_tested = metrics.keys().any(|key| key.starts_with(TEST_PREFIX));
+    let prefix = if is_tested { TEST_PREFIX } else { "" };
+
+    let read = |name: &&str| Some(((*name).to_owned(), *metrics.get(&format!("{prefix}{name}"))?));
+    names.iter().filter_map(read).collect()
 }
 
 impl ModelManifest {

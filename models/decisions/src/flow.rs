@@ -30,12 +30,12 @@ mod unknown_fields;
 mod windows;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
 use verdict_config::{ChangeRejection, Code, EvaluationVersion, Faults, ObjectKind, Schema};
-use verdict_rules::list_edits::ListEdits;
+use verdict_rules::list_edits::{ListEdits, ListHistory};
 use verdict_rules::{CompiledRuleSet, FeatureSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
@@ -93,6 +93,8 @@ pub struct CompiledFlow {
     pub(crate) list_names: Vec<String>,
     /// The only part that changes. The node replaces it with each revision.
     present_lists: RwLock<ListEdits>,
+    /// Their past, once a window has counted an older decision.
+    list_history: Mutex<Option<ListHistory>>,
     /// The lists without a date, each with the age from which it is stale.
     pub(crate) undated_lists: Vec<(String, verdict_config::time::DurationMs)>,
     /// The lists with a date, each with the time from which it is stale.

@@ -19,14 +19,11 @@ mod side;
 mod tables;
 mod totals;
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{Currencies, Outcome};
+use verdict_config::model::ModelScores;
 use verdict_config::{Fault, Value};
-use verdict_decisions::{
-    BriefDecision, CompiledFlow, ModelInterface, RequestRejected, Session, TestScorer,
-};
+use verdict_decisions::{BriefDecision, CompiledFlow, RequestRejected, Session, TestScorer};
 use verdict_labels::fate::Facts;
 
 pub use chart::Chart;
@@ -40,6 +37,7 @@ pub use report::{
 pub use tables::ReportTable;
 
 use crate::{PastDecision, Timeline};
+use learnt::ComparedModels;
 use options::Plan;
 use report::Observation;
 use side::{Side, SideCounts, SideResult};
@@ -63,6 +61,8 @@ pub struct Case<'a> {
     pub decided_by: Option<[u8; 32]>,
     /// The values for [`Timeline::begin_with`].
     pub recorded: RecordedWindows<'a>,
+    /// The scores in the record, by the model's name. The version of that time had not learnt the case.
+    pub scores: &'a [(String, ModelScores)],
 }
 
 impl<'a> Case<'a> {
@@ -70,7 +70,15 @@ impl<'a> Case<'a> {
     #[must_use]
     pub fn new(past: &'a PastDecision, facts: Facts) -> Self {
         let recorded = &|_: &CompiledFlow, _| None;
-        Self { past, facts, is_selected: true, control_weight: None, decided_by: None, recorded }
+        Self {
+            past,
+            facts,
+            is_selected: true,
+            control_weight: None,
+            decided_by: None,
+            recorded,
+            scores: &[],
+        }
     }
 
     /// Returns the outcome in the history, before a control group lifted it. No side draws one.
@@ -109,8 +117,8 @@ pub struct Backtest {
     base: Option<Side>,
     plan: Plan,
     totals: Totals,
-    /// The models of both sides, and the cases from their periods of training.
-    models: Vec<Arc<ModelInterface>>,
+    models: ComparedModels,
+    /// The cases that a model has learnt.
     trained_on: u64,
 }
 
@@ -136,7 +144,7 @@ impl Backtest {
         let flows = std::iter::once(&draft).chain(&base).map(|timeline| &**timeline.flow());
         let plan = Plan::new(options, &flows.collect::<Vec<_>>())?;
         let totals = Totals::new(&plan);
-        let models = std::iter::once(&draft).chain(&base).flat_map(Timeline::models).collect();
+        let models = ComparedModels::new(&draft, base.as_ref());
         Ok(Self {
             models,
             trained_on: 0,
@@ -177,8 +185,11 @@ impl Backtest {
         [draft_request, base_request]: [Result<&PastDecision, RequestRejected>; 2],
         [draft_models, base_models]: [&dyn TestScorer; 2],
     ) -> Compared {
-        let draft = self.draft.run(&case, draft_request, draft_models);
-        let base = self.base.as_mut().map(|base| base.run(&case, base_request, base_models));
+        let draft_models = self.models.scorer(&case, draft_models);
+        let base_models = self.models.scorer(&case, base_models);
+
+        let draft = self.draft.run(&case, draft_request, &draft_models);
+        let base = self.base.as_mut().map(|base| base.run(&case, base_request, &base_models));
         self.compare(case, draft, base)
     }
 
@@ -199,7 +210,7 @@ impl Backtest {
         };
         let mut compared = Compared { draft, base, base_outcome, amount: None };
 
-        let is_learnt = case.is_selected && self.has_learnt(case.past.as_of);
+        let is_learnt = case.is_selected && self.models.have_learnt(&case);
         self.trained_on += u64::from(is_learnt);
         // A replay of the learning loop measures from the start that its user chose.
         if case.is_selected && (!is_learnt || self.draft.is_served) {

@@ -39,6 +39,10 @@ impl TestScorer for ByAmount {
 
 /// Compiles a flow with these rules, and with more keys of its definition.
 fn timeline(rules: Json, more: Json) -> Timeline {
+    timeline_with(rules, more, |_| ())
+}
+
+fn timeline_with(rules: Json, more: Json, edit: impl Fn(&mut ModelInterface)) -> Timeline {
     let mut flow = json!({"flow": "pay", "rules": ["risk"], "unit": "card", "fields": {
         "card": {"type": "symbol", "sensitive": true},
         "country": {"type": "symbol"},
@@ -47,7 +51,7 @@ fn timeline(rules: Json, more: Json) -> Timeline {
     flow.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     let set = from_value(json!({"rule_set": "risk", "flow": "pay", "rules": rules})).unwrap();
     let set = RuleSetDependency { definition: Arc::new(set), revision: 1, compiled: None };
-    let model = ModelInterface {
+    let mut model = ModelInterface {
         name: "m".into(),
         version: "1".into(),
         content_hash: "hash".into(),
@@ -62,6 +66,7 @@ fn timeline(rules: Json, more: Json) -> Timeline {
         ranges: Vec::new(),
         complete_columns: Vec::new(),
     };
+    edit(&mut model);
     let flags = Arc::new(FlagSet::default());
     let stolen = from_value(json!({"entries": [{"value": "card-1"}]})).unwrap();
     let parts = FlowDependencies {
@@ -227,6 +232,40 @@ fn learnt_rows_only_warm_the_windows() {
     assert_eq!((report.decisions, report.trained_on), (0, 3));
     assert_eq!(json!(report.held_out), json!({"m": {"n": 40.0, "auc": 0.75}}));
     assert!(has_note(&report, "on 40 held-out rows: auc 0.750."), "{:?}", report.notes);
+}
+
+#[test]
+fn a_retrained_model_gives_way_to_the_recorded_score_unless_the_draft_replaces_it() {
+    let side = |hash: &str| {
+        let more = json!({
+            "models": {"risk": {"model": "m", "points_per_logit": 100}},
+            "score": {"base": 500},
+        });
+        timeline_with(json!([]), more, |model| {
+            let metrics = json!({"decisions_until_ms": payment(10, 0).as_of.0, "test.auc": 0.5});
+            model.metrics = from_value(metrics).unwrap();
+            model.content_hash = hash.into();
+        })
+    };
+    let even = ModelScores { scores: vec![0.5, 0.5], ood_distance: None, kernel: "test".into() };
+    let scores = [("m".to_owned(), even)];
+    let risk_at = |backtest: &mut Backtest, hour| {
+        let past = payment(hour, 900);
+        let compared = add(backtest, Case { scores: &scores, ..labelled(&past, FRAUD) });
+        compared.draft.unwrap().unwrap().risk_score
+    };
+
+    let mut same = start(side("a"), Some(side("a")), json!({}));
+    add(&mut same, labelled(&payment(9, 900), FRAUD));
+    assert_eq!([risk_at(&mut same, 10), risk_at(&mut same, 11)], [Some(500), Some(720)]);
+    let report = same.finish();
+    assert_eq!((report.decisions, report.trained_on), (2, 1));
+
+    let mut replaced = start(side("b"), Some(side("a")), json!({}));
+    risk_at(&mut replaced, 10);
+    let report = replaced.finish();
+    assert_eq!((report.decisions, json!(report.held_out)), (0, json!({"m": {"auc": 0.5}})));
+    assert!(has_note(&report, "on held-out rows: auc 0.500."), "{:?}", report.notes);
 }
 
 #[test]

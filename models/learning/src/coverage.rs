@@ -4,12 +4,12 @@
 //! job continues from whichever version is the champion.
 
 use verdict_config::TimestampMs;
-use verdict_config::model::ModelManifest;
+use verdict_config::model::{DECISIONS_UNTIL_KEY, ModelManifest};
 
 use crate::set::SetRow;
 
 /// The keys among the manifest's metrics. Milliseconds are exact in an `f64`.
-const KEYS: [&str; 3] = ["learnt_before_ms", "decisions_until_ms", "labels_until_ms"];
+const KEYS: [&str; 3] = ["learnt_before_ms", DECISIONS_UNTIL_KEY, "labels_until_ms"];
 
 /// The extent of a job's set, and of its training part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

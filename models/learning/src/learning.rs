@@ -3,7 +3,7 @@
 mod classifier;
 
 use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod, LearningReport};
-use verdict_config::model::{ModelManifest, ModelTask};
+use verdict_config::model::{ModelManifest, ModelTask, TEST_PREFIX};
 use verdict_engines::{Model, NeuralError};
 use verdict_training::{
     Retrained, ScopedHost, StoredOptions, TrainHost, keeps_titles, resolve_method, upgrade_titles,
@@ -20,7 +20,7 @@ use crate::hidden_frauds::HiddenFrauds;
 use crate::rows::{Table, has_text, label_by_risk};
 use crate::set::{SetRow, TrainingSet};
 use crate::split::Split;
-use crate::summary::{TEST_PREFIX, describe_full_reviews, record_positives};
+use crate::summary::{describe_full_reviews, record_positives};
 use crate::task::Task;
 use crate::traffic::Traffic;
 use crate::{answers, checks, report, suspicion};

@@ -37,5 +37,5 @@ pub use learning::{Learned, REPLAY_SHARE, learn};
 pub use policy::Policy;
 pub use report::REPORT_BYTES_MAX;
 pub use rows::RECENT_ROWS;
-pub use summary::{TEST_PREFIX, describe_full_reviews};
+pub use summary::describe_full_reviews;
 pub use task::{Task, default_definition};

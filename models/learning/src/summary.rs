@@ -5,9 +5,6 @@ use verdict_config::model::ModelManifest;
 
 use crate::rows::Table;
 
-/// The prefix of the manifest's metrics from the job's test. The others come from a random part of the
-/// training rows, with drawn labels for declines, and look better.
-pub const TEST_PREFIX: &str = "test.";
 /// The key of the set's positives among the manifest's metrics.
 const POSITIVES_KEY: &str = "set_positives";
 /// A set with less than this share of the champion's positives has lost a part of its past.

@@ -18,6 +18,7 @@ use verdict_config::{Code, Facts, Fault, Faults, Field, FieldType, Schema, Times
 
 use crate::checker::compile_key_part;
 use crate::grouping_key::PARTS_MAX;
+use crate::list_edits::ListReader;
 use crate::resources::{window_result, window_value_problem};
 use crate::syntax::{NodeKind, describe_place, parse_expression_within};
 use crate::unknown_names::unknown_name;
@@ -186,6 +187,11 @@ impl WindowCounter {
     /// Returns the fields of the counted flow that the window needs.
     pub fn fields(&self) -> impl Iterator<Item = (&str, &Field)> {
         self.slots.iter().filter_map(|slot| self.schema.field(*slot))
+    }
+
+    /// Returns the ways in which the condition reads lists.
+    pub fn list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {
+        self.condition.iter().flat_map(WindowCondition::list_readers)
     }
 
     /// Reads the needed fields of an input of the counted flow. One that does not fit is absent.

@@ -1,17 +1,9 @@
 //! The words of a column's name, which hint at its meaning. Lists of words have spaces between them.
 
-use verdict_config::cell::name_words;
+use verdict_config::cell::{name_words, split_name};
 
 pub fn is_among(word: &str, words: &str) -> bool {
     words.split(' ').any(|known| known == word)
-}
-
-/// Returns the single words of a name in lower case.
-pub fn words_of(name: &str) -> Vec<String> {
-    // The pairs of words follow the single ones.
-    let mut words = name_words(name);
-    words.truncate(words.len().div_ceil(2));
-    words
 }
 
 /// Returns whether a word of a name, or a pair of them, is in a list.
@@ -21,7 +13,7 @@ pub fn has_word(name: &str, words: &str) -> bool {
 
 /// Returns whether the last word of a name, or its last pair, is in a list.
 pub fn has_ending(name: &str, words: &str) -> bool {
-    [words_of(name).pop(), name_words(name).pop()]
+    [split_name(name).pop(), name_words(name).pop()]
         .iter()
         .flatten()
         .any(|last| is_among(last, words))
@@ -29,5 +21,5 @@ pub fn has_ending(name: &str, words: &str) -> bool {
 
 /// Returns whether a whole name is in a list, without its case and separators.
 pub fn is_named(name: &str, names: &str) -> bool {
-    is_among(&words_of(name).concat(), names)
+    is_among(&split_name(name).concat(), names)
 }

@@ -409,6 +409,7 @@ impl<'a> Compiler<'a> {
             source_conditions: self.source_conditions,
             list_names: self.dependencies.lists.keys().cloned().collect(),
             present_lists: Default::default(),
+            list_history: Default::default(),
             undated_lists: Vec::new(),
             stale_lists: Vec::new(),
             columns: self.columns,

@@ -1,13 +1,15 @@
 //! The lists of a flow, and the entries that people have added to them.
 //!
-//! A decision gets the entries of its own revision. Work that has only the flow, such as a recount of
-//! windows, a test or the monitoring of units, reads the present ones.
+//! A decision gets the entries of its own revision, also when windows count it again. Work that has
+//! only the flow, such as a test or the monitoring of units, reads the present ones.
 
+use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
-use verdict_rules::list_edits::{ListEdits, ListReader};
+use verdict_rules::list_edits::{ListEdits, ListHistory, ListReader};
 
 use super::CompiledFlow;
+use crate::DecisionRecord;
 
 impl CompiledFlow {
     /// Returns the names of the lists that the flow was compiled against.
@@ -15,11 +17,41 @@ impl CompiledFlow {
         self.list_names.iter().map(String::as_str)
     }
 
-    /// Returns the ways in which rules, features and the conditions of sources read lists.
+    /// Returns the ways in which rules, features and the conditions of sources and windows read lists.
     pub fn list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {
         let sets = self.sets.iter().chain(&self.segments);
         let of_rules = sets.flat_map(|set| set.compiled.list_readers());
-        of_rules.chain(self.features.list_readers()).chain(self.source_conditions.list_readers())
+        let of_conditions = self.source_conditions.list_readers().chain(self.window_list_readers());
+        of_rules.chain(self.features.list_readers()).chain(of_conditions)
+    }
+
+    fn window_list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {
+        self.counters.iter().flat_map(|counter| counter.list_readers())
+    }
+
+    /// Returns the entries that the conditions of windows saw at the moment to which `seek` moves.
+    pub(super) fn past_lists(&self, seek: impl FnOnce(&mut ListHistory)) -> ListEdits {
+        if self.window_list_readers().next().is_none() {
+            return ListEdits::default();
+        }
+
+        let mut history = self.list_history.lock().unwrap_or_else(PoisonError::into_inner);
+        let history = history.get_or_insert_with(|| {
+            let names: BTreeSet<&str> = self.window_list_readers().map(|it| it.list).collect();
+            ListHistory::new(&self.present_lists(), names.into_iter(), u64::MAX)
+        });
+        seek(history);
+        history.edits().clone()
+    }
+
+    /// Returns the entries that the conditions of windows saw at a record's revision.
+    pub(super) fn recorded_lists(&self, record: &DecisionRecord) -> ListEdits {
+        let present = self.present_lists();
+        let revision = record.open.revision;
+        if self.window_list_readers().all(|reader| present.revision_of(reader.list) <= revision) {
+            return present;
+        }
+        self.past_lists(|history| history.move_to_record(revision, record.list_results()))
     }
 
     /// Returns people's present entries.
@@ -31,5 +63,6 @@ impl CompiledFlow {
     /// Replaces people's present entries. No decision and no hash depends on them.
     pub fn set_present_lists(&self, lists: &ListEdits) {
         *self.present_lists.write().unwrap_or_else(PoisonError::into_inner) = lists.clone();
+        *self.list_history.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }

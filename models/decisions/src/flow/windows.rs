@@ -166,14 +166,17 @@ impl CompiledFlow {
         let outcome = Some(open.counted_outcome());
         let decision =
             CountedDecision { flow, input: &input, as_of: open.counted_at(), outcome, label };
-        self.counted_events(&decision, decided_by, &self.present_lists())
+        self.counted_events(&decision, decided_by, &self.recorded_lists(record))
     }
 
     /// Returns the events that a decision, or one of its labels, adds to this flow's windows.
     /// Several windows may share a series, which must count the decision once.
     #[must_use]
     pub fn window_events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
-        self.window_events_with(decision, &self.present_lists())
+        self.window_events_with(
+            decision,
+            &self.past_lists(|lists| lists.move_to_time(decision.as_of)),
+        )
     }
 
     /// Returns [`Self::window_events_of`] with people's entries of another moment.

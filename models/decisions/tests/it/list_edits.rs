@@ -66,3 +66,19 @@ fn the_results_for_a_sensitive_field_are_sealed() {
     world.edits = ListEdits::default();
     world.assert_replays(&stored);
 }
+
+#[test]
+fn a_window_counts_an_old_decision_with_the_entries_of_its_revision() {
+    let window = json!({"of": "count", "over": "1d", "key": [], "where": "listed('names', name)"});
+    let mut world = world("windows.listed > 9").with("windows", json!({"listed": window}));
+    let mut record = world.decide(json!({"name": "Mirela Dunholt"})).record;
+    patch(&mut world, json!({"add": [{"value": "Mirela Dunholt"}]}));
+    patch(&mut world, json!({"remove": ["Mirela Dunholt"]}));
+
+    let flow = world.compile();
+    flow.set_present_lists(&world.edits);
+    for (revision, events) in [(0, 0), (1, 1), (2, 0), (1, 1)] {
+        record.open.revision = revision;
+        assert_eq!(flow.window_events(&record).len(), events, "revision {revision}");
+    }
+}

@@ -6,6 +6,7 @@ use verdict_config::definition::{
 use verdict_config::{Code, Facts, Fault, Faults, FieldType, Value};
 
 use super::{CounterContext, DecisionFacts};
+use crate::list_edits::ListReader;
 use crate::syntax::{Node, NodeKind, Operator, describe_place, parse_expression_within};
 use crate::unknown_names::unknown_name;
 use crate::{
@@ -68,6 +69,10 @@ impl WindowCondition {
             reads_outcome: words.outcome,
             reads_label: words.label,
         })
+    }
+
+    pub fn list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {
+        self.set.list_readers()
     }
 
     /// Returns whether the condition is true. An unknown one is not.

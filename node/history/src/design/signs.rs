@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use verdict_config::cell::{NumberUnit, name_words};
+use verdict_config::cell::{NumberUnit, name_words, split_name};
 
 use super::FieldDesign;
-use crate::names::{is_among, words_of};
+use crate::names::is_among;
 use crate::trial::{Gain, Trial, count_values};
 
 /// Last words of the names of things that act repeatedly.
@@ -26,7 +26,7 @@ const LONGITUDE_WORDS: &str = "lon long lng longitude";
 
 impl FieldDesign {
     pub(super) fn ends_with(&self, words: &str) -> bool {
-        words_of(&self.name).last().is_some_and(|last| is_among(last, words))
+        split_name(&self.name).last().is_some_and(|last| is_among(last, words))
     }
 
     /// Returns whether the name is one such as `orders_per_card`.

@@ -1,11 +1,11 @@
 //! The columns with the time of a row: a date, perhaps with a time of day and a zone beside it.
 
-use verdict_config::cell::DateOrder;
+use verdict_config::cell::{DateOrder, split_name};
 use verdict_tables::Reading;
 
 use super::{DISPUTE_WORDS, Sample};
 use crate::TIME_COLUMNS;
-use crate::names::{has_word, is_among, words_of};
+use crate::names::{has_word, is_among};
 
 /// Words that do not say which event a time belongs to.
 const PLAIN_WORDS: &str =
@@ -15,7 +15,7 @@ const OUTCOME_WORDS: &str = "dispute disputed chargeback record case filing repo
 
 /// Returns whether a name has only plain words, and those of some events.
 fn is_time_of(name: &str, events: &str) -> bool {
-    words_of(name).iter().all(|word| is_among(word, PLAIN_WORDS) || is_among(word, events))
+    split_name(name).iter().all(|word| is_among(word, PLAIN_WORDS) || is_among(word, events))
 }
 
 fn is_clock(cell: &str) -> bool {
@@ -81,7 +81,7 @@ impl Sample<'_> {
         let names = self.names();
 
         if self.are_most(date, &|cell| !cell.contains(':') || cell.contains("00:00:00")) {
-            let events = format!("{DECISION_WORDS} {}", words_of(date).join(" "));
+            let events = format!("{DECISION_WORDS} {}", split_name(date).join(" "));
             let named = names.iter().filter(|name| is_time_of(name, &events));
             let mut clocks = names.get(position + 1).into_iter().chain(named);
             let clock = clocks.find(|name| self.are_most(name, &is_clock))?;
@@ -94,7 +94,7 @@ impl Sample<'_> {
 
         // A zone elsewhere in the row may be that of the customer.
         let zone = names.get(self.table.header().find_column(time.last()?)? + 1)?;
-        let events = format!("zone timezone tz zeitzone {}", words_of(date).join(" "));
+        let events = format!("zone timezone tz zeitzone {}", split_name(date).join(" "));
         let is_zone = has_word(zone, "timezone tz zeitzone") && is_time_of(zone, &events);
         let lacks_zone = time.len() > 1 || self.table.evidence(date).lacks_zone;
         let is_needed = lacks_zone && self.table.spelling(date).zone.is_none();

@@ -9,12 +9,11 @@ use verdict_config::definition::{
     AliasDefinition, DecisionComparison, FlowDefinition, JobPhase, LearningJob, LearningReport,
     Lineage, RolloutPhase,
 };
-use verdict_config::model::ModelObject;
+use verdict_config::model::{ModelObject, held_out_metrics};
 use verdict_config::{FromText, ObjectKind};
 use verdict_consensus::learning::{champion, model_with_hash, read_lineages};
 use verdict_consensus::rollouts::embedded_models;
 use verdict_consensus::{Catalogue, HistoryQuery};
-use verdict_learning::TEST_PREFIX;
 
 /// The most versions in the table, beside the serving one.
 const VERSIONS_MAX: usize = 100;
@@ -105,12 +104,7 @@ fn from_model(name: &str, model: &ModelObject) -> RegisteredVersion {
 }
 
 fn measures(model: &ModelObject) -> BTreeMap<String, f64> {
-    let metrics = &model.manifest.metrics;
-    let is_tested = metrics.keys().any(|key| key.starts_with(TEST_PREFIX));
-    let prefix = if is_tested { TEST_PREFIX } else { "" };
-
-    let read = |name: &str| Some((name.to_owned(), *metrics.get(&format!("{prefix}{name}"))?));
-    MEASURES.into_iter().filter_map(read).collect()
+    held_out_metrics(&model.manifest.metrics, &MEASURES)
 }
 
 fn from_job(
