@@ -19,8 +19,8 @@ use super::{HASH_PREFIX, ListDefinition, ListEntry};
 use crate::matching::canonical;
 use crate::{OrderedMap, TimestampMs};
 
-/// The most bytes of a list's rows that have not ended. It allows 120 for each of the most rows.
-pub const ROWS_BYTES_MAX: u64 = 128 << 20;
+/// The most bytes of a list's rows that have not ended. The most rows fit as hashes with a comment.
+pub const ROWS_BYTES_MAX: u64 = 256 << 20;
 /// The most ended rows that a list keeps for backtests.
 const ENDED_ROWS_MAX: usize = 100_000;
 /// The most bytes of those rows.
