@@ -135,6 +135,8 @@ class Ledger:
         self.new_device_limit = 250
         self.sanctioned: list[str] = []
         self.blocked_until: dict[str, int] = {}
+        # The period of each block of a device. A backtest must not use a block before it was made.
+        self.block_periods: dict[str, list[range]] = {}
         # The ends of the blocks of stolen cards. No payment has such a card.
         self.card_blocks: tuple[int, ...] = ()
         self.watched_merchants: set[str] = set()
@@ -180,7 +182,7 @@ class Ledger:
 
         if payment.input.get("beneficiary_name") in self.sanctioned:
             return "block"
-        if payment.at < self.blocked_until.get(payment.input["device_id"], 0):
+        if any(payment.at in period for period in self.block_periods.get(payment.input["device_id"], [])):
             return "block"
 
         if windows["device_payments_1h"] >= 4:

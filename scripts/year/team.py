@@ -190,3 +190,5 @@ def block_devices(firm: Firm) -> None:
     entries = [{"value": device, "expires": to_text(until)} for device in devices]
     change(firm, "list", "blocked_devices", "patch", {"add": entries})
     firm.ledger.blocked_until.update(dict.fromkeys(devices, until))
+    for device in devices:
+        firm.ledger.block_periods.setdefault(device, []).append(range(firm.clock.now(), until))

@@ -10,7 +10,7 @@ use verdict_compiler::{CatalogueObjects, ServingState};
 use verdict_config::definition::Currencies;
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::{Change, ChangeRejected, Op};
-use verdict_decisions::CompiledFlow;
+use verdict_decisions::{CompiledFlow, WindowRead};
 use verdict_experiments::event::UnitId;
 use verdict_history::PastDecision;
 use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
@@ -82,6 +82,10 @@ pub(super) fn amount_field(
         return Err(RuntimeError::Invalid(detail));
     }
     Ok(Some(MoneyField { name: name.to_owned(), currencies: currencies.clone() }))
+}
+
+fn has_rates(read: &WindowRead) -> bool {
+    read.money.as_ref().is_some_and(|money| !money.currencies().rates().is_empty())
 }
 
 fn unit_of(handle: &Handle, flow: &CompiledFlow, past: &PastDecision) -> Option<UnitId> {
@@ -175,9 +179,18 @@ impl Comparison {
         };
         let warm_from = records.warm_from(&draft.flow).max(records.warm_from(&base.flow));
         let mut remarks = Remarks::default();
+        // A computed sum has today's rates, and a recorded one those of its time. Both sides need the same.
+        let computes_money = |origin: &Origin| {
+            [&draft, &base].into_iter().any(|version| {
+                let mut windows = version.flow.windows().iter().zip(&version.definitions);
+                windows
+                    .any(|(read, text)| has_rates(read) && records.position(origin, text).is_none())
+            })
+        };
         let is_recorded = |version: &Version, origin: &Origin, at: usize| {
             let read = &version.flow.windows()[at];
             let may_differ = origin.is_partial
+                || (has_rates(read) && computes_money(origin))
                 || version.flow.counts_outcomes(read)
                 || (is_relabelled && read.counts_labels());
             // A replay of the same flow reads what the decision read, complete or not.

@@ -12,6 +12,7 @@ mod invisible_characters;
 pub(super) mod list_entries;
 mod list_rows;
 mod missing_flags;
+mod money_scale;
 mod overdue_reviews;
 mod overlapping_experiments;
 mod rollout_findings;
@@ -104,6 +105,7 @@ pub fn compile(
         compiler.report_invisible();
         compiler.report_entries();
         compiler.report_cases_without_money();
+        compiler.report_unknown_money_scales();
         compiler.report_experiments();
         compiler.report_incomplete_rollouts();
         compiler.report_overdue_reviews();

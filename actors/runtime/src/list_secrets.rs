@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use verdict_compiler::{CatalogueObjects, ComparedField, ListReaders, ObjectFinding};
 use verdict_config::definition::{ListDefinition, ListEntry, ListKey, ListPatch, ListRows};
 use verdict_config::matching::{self, Subject};
-use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
+use verdict_config::{Code, Fault, Faults, FromText, ObjectKind, personal};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_rules::lists::CodeList;
 
@@ -155,10 +155,12 @@ impl<'a> ListSecrets<'a> {
             }
 
             has_changed = true;
-            for text in entry.comment.iter_mut().chain(entry.qualifiers.values_mut()) {
+            for text in entry.qualifiers.values_mut() {
                 ListEntry::hide_value(text, &entry.value);
             }
-            ListEntry::hide_value(why, &entry.value);
+            for remark in entry.comment.iter_mut().chain([&mut *why]) {
+                hide_in_remark(remark, &entry.value);
+            }
             stored.extend(hashes.into_iter().map(|value| ListEntry { value, ..entry.clone() }));
         }
         Ok(has_changed.then_some(stored))
@@ -201,7 +203,7 @@ impl<'a> ListSecrets<'a> {
             }
 
             if values.iter().any(|value| value != text) {
-                ListEntry::hide_value(why, text);
+                hide_in_remark(why, text);
             }
             if values.is_empty() {
                 values.insert(text.clone());
@@ -210,6 +212,14 @@ impl<'a> ListSecrets<'a> {
         }
         patch.remove = removed;
         Ok(())
+    }
+}
+
+/// Hides a value in a comment or a reason. People write a card number there in other spellings too.
+fn hide_in_remark(remark: &mut String, value: &str) {
+    ListEntry::hide_value(remark, value);
+    if personal::is_in_text(&*remark) {
+        *remark = personal::redact(remark);
     }
 }
 

@@ -44,7 +44,8 @@ impl Subject {
         match word.strip_suffix('s').unwrap_or(word) {
             "ip" | "ipv" | "cidr" => Some(Self::Address),
             "bin" | "iin" => Some(Self::Bin),
-            "domain" | "email" | "mail" | "host" | "url" | "website" => Some(Self::Domain),
+            "domain" | "email" | "mail" | "host" | "hostname" | "url" | "site" | "website"
+            | "referer" | "referrer" => Some(Self::Domain),
             _ => None,
         }
     }
@@ -81,13 +82,23 @@ pub fn is_single(entry: &str, subject: Subject) -> bool {
     let plain = canonical(entry);
     // A user name such as `anna.berg` has the shape of a domain.
     let is_domain = domains::is_domain(&plain)
-        && (subject == Subject::Domain
-            || entry.trim().starts_with(['*', '.'])
-            || domains::has_usual_ending(&plain));
+        && (subject == Subject::Domain || domains::has_usual_ending(&plain));
+    // `@anna.berg` may be a handle.
+    let is_handle = entry.trim().starts_with('@')
+        && subject != Subject::Domain
+        && !domains::has_usual_ending(&plain);
+    let is_wildcard = domains::is_wildcard(&plain) && !is_handle;
     let is_bin = subject == Subject::Bin && bins::is_bin(&plain);
     let is_network = networks::parse_subnet(&plain).is_some();
 
-    !is_domain && !is_bin && !is_network && range_keys(&plain).is_empty()
+    !is_domain && !is_wildcard && !is_bin && !is_network && range_keys(&plain).is_empty()
+}
+
+/// Returns whether `has_entry` accepts a domain of an e-mail address. A list may have hashed that domain,
+/// because it looks like a user's name.
+pub fn find_mail_domain(value: &str, mut has_entry: impl FnMut(&str) -> bool) -> bool {
+    let is_address = value.contains('@') && !value.contains('/');
+    is_address && domains::find(value, Subject::Domain, &mut has_entry)
 }
 
 /// Returns why an entry can never match, and what to write.
@@ -99,9 +110,11 @@ pub fn describe_dead_entry(entry: &str, subject: Subject) -> Option<&'static str
     }
 
     let as_bin = || (subject == Subject::Bin).then(|| bins::describe_mistake(&canonical(entry)))?;
+    let as_domain = || (subject == Subject::Domain).then(|| domains::describe_mistake(entry))?;
     describe_spreadsheet_error(entry)
         .or_else(|| networks::describe_mistake(entry, subject == Subject::Address))
         .or_else(as_bin)
+        .or_else(as_domain)
 }
 
 /// The kinds of keys in an index, so that a look-up tries only those that can exist. A kind may stay
@@ -136,7 +149,7 @@ impl Patterns {
         }
         self.has_bin_ranges = self.has_bin_ranges || bins::is_prefix_key(key);
         self.has_long_bins = self.has_long_bins || (key.len() == bins::LONG && bins::is_bin(key));
-        self.has_domains = self.has_domains || domains::is_domain(key);
+        self.has_domains = self.has_domains || domains::is_domain(key) || domains::is_wildcard(key);
     }
 
     /// Returns whether `has_key` accepts the key of a network, a BIN or a domain that contains a
@@ -151,7 +164,7 @@ impl Patterns {
         networks::find(value, self.v4_lengths, self.v6_lengths, &mut has_key)
             || (is_bin && bins::find_bin(value, self.has_long_bins, &mut has_key))
             || (self.has_bin_ranges && bins::find_range(value, is_bin, &mut has_key))
-            || (self.has_domains && domains::find(value, &mut has_key))
+            || (self.has_domains && domains::find(value, subject, &mut has_key))
     }
 }
 

@@ -46,6 +46,8 @@ pub const OUT_OF_RANGE_PREFIX: &str = "out_of_range:";
 pub const ABSENT_INPUT_PREFIX: &str = "absent_input:";
 /// Start of the entry of `degraded` for a model whose windows are far younger than in training.
 pub const WINDOWS_YOUNG_PREFIX: &str = "windows_young:";
+/// The entry in `degraded` of a request whose currency has no rate, so that its windows lack the others.
+pub const RATE_MISSING: &str = "rate_missing";
 
 /// The entry in `degraded` of a node whose disk finishes no sync.
 pub const DISK_STALLED: &str = "disk_stalled";

@@ -10,7 +10,7 @@ use std::hash::{Hash, Hasher};
 use rust_decimal::Decimal;
 use sha2::{Digest, Sha256};
 use verdict_config::definition::{Currencies, FlowDefinition, currency_code};
-use verdict_config::{Schema, Value};
+use verdict_config::{Facts, Schema, Value};
 
 use crate::WindowFunction;
 use crate::window::key_part;
@@ -102,6 +102,13 @@ impl FlowMoney {
         &self.rated_suffix
     }
 
+    /// Returns whether the flow has a reporting currency, and no rate for a request's currency.
+    #[must_use]
+    pub fn lacks_rate(&self, facts: &Facts) -> bool {
+        let code = code_of(self.currency.and_then(|field| facts.get(field)));
+        self.currencies.convert(1.0, &code).lacks_rate
+    }
+
     /// Returns the key of a request's series, given the value of its currency field.
     #[must_use]
     pub fn key(&self, key: Value, currency: Option<&Value>) -> Value {
@@ -139,10 +146,14 @@ impl FlowMoney {
     ) -> Value {
         let code = code_of(currency);
         let currencies = self.amounts.get(&field).unwrap_or(&self.currencies);
-        let current = currencies.convert(1.0, &code);
-        let earlier = decided_by.filter(|_| !current.lacks_rate);
-        let rate =
-            earlier.and_then(|flow| rate_in(flow, currencies, &code)).unwrap_or(current.amount);
+        let currency = currencies.original(&code);
+        let Some(current) = currencies.rates().get(currency) else { return amount.clone() };
+
+        let earlier = decided_by.and_then(|flow| {
+            let record = &flow.record.0;
+            record.rates.get(currency).filter(|_| record.reporting_currency == currencies.reporting)
+        });
+        let rate = currencies.scale_rate(*earlier.unwrap_or(current), currency);
         if rate == 1.0 {
             return amount.clone();
         }
@@ -157,14 +168,6 @@ impl FlowMoney {
             other => other.clone(),
         }
     }
-}
-
-/// Returns the rate of a currency in another version of the flow with the same reporting currency.
-fn rate_in(flow: &FlowDefinition, currencies: &Currencies, code: &str) -> Option<f64> {
-    let record = &flow.record.0;
-    let currency = currencies.original(code);
-    let rate = currencies.scale_rate(*record.rates.get(currency)?, currency);
-    (record.reporting_currency == currencies.reporting).then_some(rate)
 }
 
 /// Returns a short digest of the currencies with a rate, because each series hashes this text.

@@ -173,6 +173,13 @@ impl FolderFlow {
             ));
         }
 
+        if history.is_export() && flow.list_readers().next().is_some() {
+            output.warn(
+                "The folder lacks the entries that people have added to lists, and hashes match nothing \
+                 here. To count those blocks, use the cluster's records: leave out --data.",
+            );
+        }
+
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)
             .starting_at(history.span.map(|[first, _]| first))
             .with_given_windows(history.is_part())

@@ -72,6 +72,7 @@ pub(super) fn doubtful_entries(list: &ListDefinition) -> impl Iterator<Item = (u
         describe_suspicious_value(&entry.value).is_some()
             || describe_dead_entry(&entry.value, Subject::Address).is_some()
             || describe_dead_entry(&entry.value, Subject::Bin).is_some()
+            || describe_dead_entry(&entry.value, Subject::Domain).is_some()
             || find_misspelt_qualifier(entry).is_some()
             || find_in_entry(entry).is_some()
             || has_invisible(entry)

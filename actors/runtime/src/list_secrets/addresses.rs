@@ -27,7 +27,7 @@ pub(super) fn find_mistake(change: &Change, readers: &ListReaders) -> Option<Fau
 fn has_addresses(list: &str, readers: &ListReaders) -> bool {
     let are_named_so = |field: &str| {
         let names = format!("{field} {list}").to_lowercase();
-        let is_web = ["url", "site", "link"].iter().any(|word| names.contains(word));
+        let is_web = ["url", "site", "link", "refer"].iter().any(|word| names.contains(word));
         !is_web && Subject::from_names(&[field, list]) == Subject::Domain
     };
 

@@ -58,6 +58,18 @@ fn store(catalogue: &Catalogue, why: &str, change: Change) -> Result<(String, Js
 }
 
 #[test]
+fn the_branches_of_a_fallback_are_hashed_and_remarks_lose_card_numbers() {
+    let catalogue = shop("listed('blocked', has(email) ? email : 'guest')", &[]);
+    let remark = "card 4000 0566 5566 5556 stolen";
+    let added = patch(&json!({ "add": [{ "value": "4000056655665556", "comment": remark }] }));
+
+    let (why, body) = store(&catalogue, remark, added).unwrap();
+    assert_eq!(why, "card [redacted] stolen");
+    assert_eq!(body["add"][0]["comment"], why);
+    assert_eq!(body["add"][0]["value"], hash("4000056655665556"));
+}
+
+#[test]
 fn a_put_keeps_domains_samples_and_names_readable() {
     let values = [" Anna@Example.com", "example.org", "sample@example.com"];
     let stored_values = |when| {

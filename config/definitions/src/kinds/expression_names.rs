@@ -82,8 +82,15 @@ impl ExpressionNames {
             let [Token::Name(function), Token::Sign('(')] = pair else { continue };
             let list = text_arguments(&tokens, at).into_iter().next();
             if let Some(list) = list.filter(|_| is_list_function(function)) {
-                let field = name_argument(&tokens[at + 1..]);
-                calls.push(ListCall { list, is_comparison: *function == "listed", field });
+                let arguments = &tokens[at + 1..];
+                let mut fields: Vec<_> = branch_names(arguments).into_iter().map(Some).collect();
+                if fields.is_empty() {
+                    fields.push(name_argument(arguments));
+                }
+
+                let is_comparison = *function == "listed";
+                let call = |field| ListCall { list: list.clone(), is_comparison, field };
+                calls.extend(fields.into_iter().map(call));
             }
         }
         calls
@@ -117,6 +124,26 @@ fn name_argument(arguments: &[Token<'_>]) -> Option<String> {
         }
     }
     None
+}
+
+/// Returns the names that are whole branches of a call's argument, as in `has(wallet) ? wallet : card`.
+fn branch_names(arguments: &[Token<'_>]) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut depth = 0;
+    for (at, token) in arguments.iter().enumerate() {
+        match token {
+            Token::Sign('(') => depth += 1,
+            Token::Sign(')') if depth <= 1 => break,
+            Token::Sign(')') => depth -= 1,
+            Token::Sign('?' | ':') if depth == 1 => {
+                if let [Token::Name(name), Token::Sign(':' | ')'), ..] = &arguments[at + 1..] {
+                    names.push((*name).to_owned());
+                }
+            }
+            _ => {}
+        }
+    }
+    names
 }
 
 fn is_list_function(name: &str) -> bool {

@@ -120,8 +120,10 @@ pub(super) fn describe_mistake(entry: &str) -> Option<&'static str> {
         split_range(entry).is_some_and(|(first, last)| is_digits(first) && is_digits(last));
     let is_like_prefix = entry.ends_with(['*', 'x', 'X', '%'])
         && is_digits(entry.trim_end_matches(['*', 'x', 'X', '%']));
-    ((is_like_range || is_like_prefix) && BinRange::parse(entry).is_none()).then_some(
-        "write a BIN of six or eight digits, or a rising range such as `411100-411199` whose ends \
+    let has_groups = entry.contains(' ')
+        && entry.chars().all(|letter| letter.is_ascii_digit() || " *xX".contains(letter));
+    ((is_like_range || is_like_prefix || has_groups) && BinRange::parse(entry).is_none()).then_some(
+        "write a BIN of six or eight digits without spaces, or a rising range such as `411100-411199` whose ends \
          have the same length and the same first digit",
     )
 }

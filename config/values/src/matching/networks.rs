@@ -169,6 +169,21 @@ pub(super) fn describe_mistake(entry: &str, is_among_addresses: bool) -> Option<
         return Some("the prefix length after `/` is at most 32 for IPv4, and 128 for IPv6");
     }
 
+    if entry.contains("[.]") {
+        return Some("write `.` in place of `[.]`");
+    }
+    let first_word = entry.split_once([',', ';', '#', ' ', '\t']).map(|(first, _)| first);
+    if first_word.is_some_and(|word| parse_network(word).is_some()) {
+        return Some("write one address or network in an entry, and any remark in its comment");
+    }
+    let has_placeholder = entry
+        .to_lowercase()
+        .strip_suffix(".x")
+        .is_some_and(|fixed| parse_wildcard(&format!("{}.*", fixed.replace('x', "*"))).is_some());
+    if has_placeholder {
+        return Some("write a network such as `203.0.113.0/24` or `203.0.113.*`");
+    }
+
     let is_sign = |letter: char| ".:/*-,; ".contains(letter);
     let is_like_v4 = entry.contains('.')
         && entry.chars().all(|letter| letter.is_ascii_digit() || letter == 'x' || is_sign(letter));

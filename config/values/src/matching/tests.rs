@@ -85,6 +85,17 @@ fn domains_match_their_subdomains_and_addresses() {
     check(Subject::Other, "xn--mnchen-3ya.example", &["ann@münchen.example"], &[]);
     check(Subject::Other, "ann@mail.example", &[], &["mail.example", "joann@mail.example"]);
     check(Subject::Other, "example", &[], &["mail.example"]);
+    for entry in ["*.ru", ".RU"] {
+        check(Subject::Other, entry, &["mail.ru", "ann@a.mail.ru"], &["ru", "mail.guru"]);
+    }
+}
+
+#[test]
+fn a_name_with_a_dot_is_a_domain_only_among_domains_and_addresses() {
+    check(Subject::Other, "anna.li", &["anna.li", "x@anna.li"], &["mary.anna.li"]);
+    check(Subject::Other, "john.smith", &[], &["evil.john.smith"]);
+    check(Subject::Other, "*.anna.li", &["mary.anna.li"], &[]);
+    check(Subject::Domain, "anna.li", &["mary.anna.li"], &[]);
 }
 
 #[test]
@@ -99,9 +110,15 @@ fn numbers_match_as_they_are_meant() {
 
 #[test]
 fn only_single_values_can_be_hashed() {
-    for entry in
-        ["ann@mail.example", "anna.berg", "::1", "10.0.0.1/32", "411111", "200000-12345678"]
-    {
+    for entry in [
+        "ann@mail.example",
+        "anna.li",
+        "@anna.berg",
+        "::1",
+        "10.0.0.1/32",
+        "411111",
+        "200000-12345678",
+    ] {
         assert!(is_single(entry, Subject::Other), "{entry}");
     }
     for entry in ["mail.example", "*.mail.ninja", "10.*.*.*", "::1-::5", "411111*", "411111-411119"]
@@ -117,12 +134,18 @@ fn mistakes_depend_on_the_subject() {
     for entry in ["203.0.113.0/33", "::/129", "10.0.0.9-10.0.0.1", "10.0.0.1-::1"] {
         assert!(describe_dead_entry(entry, Subject::Other).is_some(), "{entry}");
     }
+    for entry in ["10.0.x.x", "10.0.0.1,10.0.0.2", "10.0.0.1 # bot", "10.0.0[.]1"] {
+        assert!(describe_dead_entry(entry, Subject::Other).is_some(), "{entry}");
+    }
     for (entry, subject) in [
         ("203.0.113.256", Subject::Address),
         ("203.0.113", Subject::Address),
         ("2001:db8:::1", Subject::Address),
         ("411199-411100", Subject::Bin),
         ("4111*", Subject::Bin),
+        ("4111 11", Subject::Bin),
+        ("5222 22XX", Subject::Bin),
+        ("tempmail.*", Subject::Domain),
     ] {
         assert!(describe_dead_entry(entry, subject).is_some(), "{entry}");
         assert!(describe_dead_entry(entry, Subject::Other).is_none(), "{entry}");

@@ -8,7 +8,8 @@ use verdict_config::{EvaluationVersion, TimestampMs};
 use super::{Features, ModelUse, Session};
 use crate::ModelRole;
 use crate::decision::{
-    ABSENT_INPUT_PREFIX, Decision, ModelReport, OUT_OF_RANGE_PREFIX, WINDOWS_YOUNG_PREFIX,
+    ABSENT_INPUT_PREFIX, Decision, ModelReport, OUT_OF_RANGE_PREFIX, RATE_MISSING,
+    WINDOWS_YOUNG_PREFIX,
 };
 use crate::flow::{ColumnSource, FlowModel};
 use crate::stage::Stage;
@@ -84,7 +85,7 @@ impl Session {
         names
     }
 
-    /// Returns the entries of `degraded` for absent inputs and young windows.
+    /// Returns the entries of `degraded` for absent inputs, young windows and a missing rate.
     pub(super) fn input_marks(&self) -> Vec<Arc<str>> {
         let mut marks = Vec::new();
         for name in self.uses.iter().flat_map(|used| self.absent_inputs(used)) {
@@ -94,6 +95,11 @@ impl Session {
         let deciding = self.uses.iter().filter(|used| used.affects_decision());
         for model in deciding.filter_map(|used| self.young_model(used)) {
             add_mark(&mut marks, WINDOWS_YOUNG_PREFIX, &model.interface.name);
+        }
+
+        let money = self.inputs.flow.windows.iter().find_map(|read| read.money.as_ref());
+        if money.is_some_and(|money| money.lacks_rate(&self.inputs.facts)) {
+            marks.push(RATE_MISSING.into());
         }
         marks
     }

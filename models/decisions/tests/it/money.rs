@@ -62,6 +62,17 @@ fn an_amount_with_a_rate_counts_in_the_reporting_currency() {
 }
 
 #[test]
+fn a_currency_without_a_rate_is_marked() {
+    let is_marked = |record, currency| {
+        let answer = world(record).answer_to(payment(20, currency));
+        answer["degraded"].as_array().unwrap().contains(&json!("rate_missing"))
+    };
+    assert!(is_marked(rates(), "GBP") && is_marked(rates(), ""));
+    assert!(!is_marked(rates(), "EUR") && !is_marked(rates(), "JPY"));
+    assert!(!is_marked(json!({}), "GBP"));
+}
+
+#[test]
 fn a_fee_in_cents_leaves_the_amount_in_whole_units() {
     let mut world = world(rates());
     world.flow["fields"]["fee_cents"] = json!({"type": "int"});

@@ -89,6 +89,8 @@ impl CodeList {
         let is_valid = |key: &str| self.entries.expires_ms(key).is_some_and(|end| as_of.0 < end);
         (value != folded && self.has_entry(&value, as_of))
             || self.patterns.find(&value, subject, is_valid)
+            || (!self.hash_keys.is_empty()
+                && matching::find_mail_domain(&value, |domain| self.has_entry(domain, as_of)))
     }
 }
 
@@ -125,6 +127,16 @@ mod tests {
         list.remove_keys("10.0.0.0-10.0.1.9", i64::MAX).unwrap();
         assert!(!list.contains("10.0.1.9", TimestampMs(0)));
         assert!(list.contains("10.0.0.9", TimestampMs(0)));
+    }
+
+    #[test]
+    fn a_domain_that_was_hashed_as_a_name_matches_its_mail_addresses() {
+        let single = CodeList::single_value("Evil.shop", None, Subject::Other).unwrap();
+        let hashed = CodeList::hashed_entry(&"a".repeat(32), &single);
+        let list = build(&[&hashed], EvaluationVersion::V6);
+
+        assert!(list.contains("ann@mail.evil.shop", TimestampMs(0)));
+        assert!(!list.contains("https://evil.shop/anna", TimestampMs(0)));
     }
 
     #[test]

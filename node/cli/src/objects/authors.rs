@@ -240,6 +240,11 @@ pub(super) fn undo(
     side: FolderSide<'_>,
     open: &mut OpenPlaces,
 ) -> Option<Vec<String>> {
+    // People's entries are beside the list's value, where no folder replaces them.
+    if entry.patch.is_some() && entry.before == entry.after {
+        return Some(Vec::new());
+    }
+
     let before = entry.before.as_ref().map(|version| &version.body);
     let has_values = !before.is_some_and(Json::is_null);
 

@@ -15,7 +15,7 @@ use verdict_config::{ObjectId, ObjectKind};
 use super::bases::{
     Bases, ClusterState, EXPORTED, ExportNote, Identity, hash_path, outline_folder,
 };
-use super::secrets::hash_lists;
+use super::secrets::{hash_lists, keep_clear_entries};
 use super::{fetch_kinds, read_catalogue, shapes_files, texts, write_schemas};
 use crate::client::HttpClient;
 use crate::connect::Target;
@@ -79,7 +79,7 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     let present = fetch_kinds(&mut client, shapes_files)?;
     let cluster = ClusterState::fetch(&mut client)?;
     let stored = |id: &ObjectId| Some(present.get(id)?.body.clone());
-    let objects: BTreeMap<ObjectId, Json> = present
+    let mut objects: BTreeMap<ObjectId, Json> = present
         .iter()
         .filter(|(id, _)| catalogue_dir::has_files(id.kind))
         .map(|(id, object)| (id.clone(), catalogue_dir::exported_value(id, &object.body, stored)))
@@ -88,8 +88,9 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
     let stored_files = read_catalogue(&arguments.dir)?;
     let mut text = read_files(&stored_files)?;
-    let clear_values = hash_lists(&mut client, &mut text, &present)?.clear_values;
-    let mut plan = plan_files(&text, &clear_values.restore(&text, &objects))?;
+    let lists = hash_lists(&mut client, &mut text, &present)?;
+    keep_clear_entries(&text, &lists.skipped, &mut objects, output);
+    let mut plan = plan_files(&text, &lists.clear_values.restore(&text, &objects))?;
     texts::plan(&mut client, &text, &objects, &mut plan, output)?;
     let written = plan.writes.len();
     let mut deleted = plan.deletes.len() + plan.model_deletes.len();

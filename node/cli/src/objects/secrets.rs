@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use verdict_api::{GET_SESSION, ListsTrialRequest, ObjectChange, Operation, Role, TRY_LISTS};
 use verdict_compiler::{CatalogueObjects, ListReaders};
@@ -79,6 +80,28 @@ pub(super) fn skip_hashed_entries(
         if ListKey::is_in(&entries.to_string()) {
             output.warn(format!("the entries of the list {} stay as they are: {reason}", id.name));
             file.body["entries"] = entries.clone();
+        }
+    }
+}
+
+/// Leaves the hashed entries of some lists out of an export: the folder keeps its clear values.
+pub(super) fn keep_clear_entries(
+    folder: &CatalogueText,
+    lists: &[ObjectId],
+    exported: &mut BTreeMap<ObjectId, Json>,
+    output: &Output,
+) {
+    for id in lists {
+        let Some((file, stored)) = folder.objects.get(id).zip(exported.get_mut(id)) else {
+            continue;
+        };
+        if ListKey::is_in(&stored["entries"].to_string()) {
+            output.warn(format!(
+                "the entries of the list {} stay as they are: only an editor can compare their \
+                 sensitive values",
+                id.name
+            ));
+            stored["entries"] = file.body["entries"].clone();
         }
     }
 }

@@ -66,7 +66,8 @@ impl Links {
 fn fields_in_other_flow(flow: &CompiledFlow, list: Option<&str>) -> Vec<String> {
     let definition = flow.definition();
     // The rules stop a merchant's next payment, and its earlier customers need no case.
-    let decides_payments = definition.amount_field().is_some() && definition.monitoring().is_none();
+    let decides_payments =
+        definition.stated_amount_field().is_some() && definition.monitoring().is_none();
     if decides_payments || definition.is_shadow() {
         return Vec::new();
     }

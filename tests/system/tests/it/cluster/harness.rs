@@ -236,9 +236,19 @@ impl Cluster {
     }
 
     pub fn history(&self, node: usize, revision: u64) -> Json {
-        let history = self.get(node, "/v1/history?limit=1000", revision).expect("an answer");
-        assert_eq!(history.status, 200, "{}", history.body);
-        history.body
+        let mut entries = Vec::new();
+        let mut path = "/v1/history?limit=1000".to_owned();
+        loop {
+            let mut page = self.get(node, &path, revision).expect("an answer");
+            assert_eq!(page.status, 200, "{}", page.body);
+            entries.append(page.body["entries"].as_array_mut().expect("entries"));
+
+            let Some(next) = page.body["next"].as_str() else {
+                page.body["entries"] = entries.into();
+                return page.body;
+            };
+            path = format!("/v1/history?limit=1000&cursor={next}");
+        }
     }
 }
 

@@ -90,24 +90,32 @@ fn a_restarted_node_gets_its_cases_and_streams_and_an_erasure_needs_no_absent_no
 #[test]
 fn a_refused_entry_is_set_aside_with_an_alert_and_is_listed_once_the_cause_ends() {
     let team = Team::new(&["eu"], "", json!({}));
-    let flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
-    let mut tested = flow.clone();
-    tested["tests"] = json!([{ "description": "A regular customer.",
-        "input": { "card": "regular", "amount": 5 }, "expect": { "outcome": "approve" } }]);
-    team.put(&[put("flow", "pay", &tested)]);
-    for card in ["regular", "thief"] {
+    // While its flow exists, a list of snoozes refuses an entry without a rule.
+    let snoozes = "snooze.other";
+    team.put(&[
+        put(
+            "flow",
+            "other",
+            &json!({ "flow": "other", "fields": { "card": { "type": "symbol" } } }),
+        ),
+        put("list", snoozes, &json!({ "entries": [] })),
+        put("queue", "desk", &json!({ "queue": "desk", "lists": ["cards", snoozes] })),
+    ]);
+    let entries = || team.get("viewer", &format!("/v1/lists/{snoozes}/rows"))["open"].take();
+
+    for (card, list) in [("regular", snoozes), ("thief", "cards")] {
         review(&team, 0, card);
         team.wait_for_open(1);
         let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
-        team.text("ann", &format!("cases resolve {id} fraud --list cards --for 1h"));
+        team.text("ann", &format!("cases resolve {id} fraud --list {list} --for 1h"));
     }
     eventually(|| team.pay(0, "thief", 5), |it| it["outcome"] == "block");
     let text = eventually(|| alert(&team, "resolutions_refused"), Option::is_some).unwrap();
     assert!(text.contains("case 1 ") && !text.contains("regular"), "{text}");
-    assert_eq!(team.pay(0, "regular", 5)["outcome"], "approve");
+    assert_eq!(entries(), 0);
 
-    team.put(&[put("flow", "pay", &flow)]);
-    eventually(|| team.pay(0, "regular", 5), |it| it["outcome"] == "block");
+    team.put(&[json!({ "kind": "flow", "name": "other", "op": "delete" })]);
+    eventually(entries, |open| *open == 1);
     eventually(|| alert(&team, "resolutions_refused"), Option::is_none);
 }
 

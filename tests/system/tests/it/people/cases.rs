@@ -259,6 +259,22 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
 }
 
 #[test]
+fn an_apply_does_not_claim_to_replace_a_block() {
+    let team = Team::new(&["eu"], "", json!({}));
+    team.text("operator", "export folder");
+    let file = team.cluster.folder.path().join("folder/lists/cards.csv");
+    std::fs::write(&file, "value\ncard-a\ncard-b\n").unwrap();
+    team.text("operator", "apply folder");
+
+    team.text("editor", "admin list add cards card-a");
+    std::fs::write(&file, "value\ncard-b\n").unwrap();
+    let applied = team.run("operator", &["apply", "folder"]);
+    assert_eq!(applied.code, Some(0), "{}", applied.stderr);
+    assert!(!applied.stderr.contains("replaces"), "{}", applied.stderr);
+    assert_eq!(team.pay(0, "card-a", 1)["outcome"], "block");
+}
+
+#[test]
 fn a_folder_and_the_command_line_list_cards_that_no_viewer_reads() {
     let team = Team::new(&["eu"], "", json!({}));
     let outcomes =
@@ -275,6 +291,8 @@ fn a_folder_and_the_command_line_list_cards_that_no_viewer_reads() {
     team.text("operator", "admin list add cards card-c --expires 30d");
     team.text("editor", "admin list add cards card-c --expires 1h");
     apply();
+    team.text("viewer", "export folder");
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "value\ncard-b\n");
     team.text("editor", "admin list remove cards --row 2");
     assert_eq!(outcomes(), ["approve", "block", "block"]);
 

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use super::FlowDefinition;
 use super::money_names::{
     find_currency_owner, find_money_owner, is_converted, is_measure, is_minor, is_party,
-    minor_units,
+    is_whole_payment, minor_units,
 };
 use crate::cell::NumberUnit;
 use crate::fault::BoundedFaults;
@@ -65,24 +65,23 @@ impl Currencies {
         self.fixed.as_deref().unwrap_or(code)
     }
 
-    /// Converts an amount into the reporting currency. Without a rate it stays in its own.
+    /// Converts an amount into whole units of the reporting currency. Without a rate it stays in its own.
     #[must_use]
     pub fn convert<'a>(&'a self, amount: f64, code: &'a str) -> Money<'a> {
         let currency = self.original(code);
+        let is_minor = self.is_minor && !currency.is_empty();
+        let amount = if is_minor { amount / minor_units(currency) } else { amount };
         let Some(reporting) = self.reporting.as_deref().filter(|target| *target != currency) else {
             return Money { amount, currency, lacks_rate: false };
         };
 
         match self.rates.get(currency) {
-            Some(rate) => {
-                let amount = amount * self.scale_rate(*rate, currency);
-                Money { amount, currency: reporting, lacks_rate: false }
-            }
+            Some(rate) => Money { amount: amount * rate, currency: reporting, lacks_rate: false },
             None => Money { amount, currency, lacks_rate: true },
         }
     }
 
-    /// Returns the factor for amounts in a currency with this rate. A yen has no cents, and a euro has.
+    /// Returns the factor by which windows convert at a rate. They keep minor units, of which a yen has none.
     #[must_use]
     pub fn scale_rate(&self, rate: f64, currency: &str) -> f64 {
         match self.reporting.as_deref().filter(|_| self.is_minor) {
@@ -170,6 +169,26 @@ impl FlowDefinition {
             field.field_type.is_number() && is_money
         });
         found.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the only field whose name suggests the payment's amount, in a flow with a currency.
+    pub(super) fn guess_amount_field(&self) -> Option<&str> {
+        self.currency_field()?;
+        let mut found = self.money_fields().filter(|name| is_whole_payment(name));
+        found.next().filter(|_| found.next().is_none())
+    }
+
+    /// Returns the whole numbers of money that do not say whether they are cents, if a rate depends on that.
+    #[must_use]
+    pub fn money_of_unknown_scale(&self) -> Vec<&str> {
+        let record = &self.record.0;
+        let units = record.reporting_currency.as_deref().map(minor_units);
+        if record.rates.keys().all(|code| Some(minor_units(code)) == units) {
+            return Vec::new();
+        }
+
+        let is_int = |name: &&str| self.fields[*name].field_type == FieldType::Int;
+        self.money_fields().filter(is_int).filter(|name| !is_minor(name)).collect()
     }
 
     fn guess_money_fields(&self) -> Vec<&str> {
@@ -349,11 +368,33 @@ mod tests {
         let rates = json!({"JPY": 0.0625, "USD": 0.5, "KWD": 2.5});
         let record = json!({"reporting_currency": "EUR", "rates": rates});
         let currencies = flow_with("currency", "amount_minor", record).currencies();
-        assert_eq!(currencies.clone().of_field("amount").convert(1000.0, "JPY").amount, 62.5);
 
-        let currencies = currencies.of_field("amount_minor");
         for (code, cents) in [("JPY", 6250.0), ("USD", 500.0), ("KWD", 250.0), ("EUR", 1000.0)] {
-            assert_eq!(currencies.convert(1000.0, code).amount, cents, "{code}");
+            let rate = currencies.rates().get(code).copied().unwrap_or(1.0);
+            assert_eq!(1000.0 * currencies.scale_rate(rate, code), cents, "{code}");
+            assert_eq!(currencies.convert(1000.0, code).amount, cents / 100.0, "{code}");
+        }
+        assert_eq!(currencies.of_field("amount").convert(1000.0, "USD").amount, 500.0);
+    }
+
+    #[test]
+    fn records_sum_the_whole_payment_and_no_fee() {
+        for (name, is_summed) in [("total_price", true), ("txn_amount", true), ("fee", false)] {
+            let flow = flow_with("currency", name, json!({}));
+            assert_eq!(flow.amount_field(), is_summed.then_some(name));
+            assert_eq!(flow.stated_amount_field(), None);
+        }
+    }
+
+    #[test]
+    fn an_int_may_be_cents_if_a_currency_has_other_decimals() {
+        for (name, code, is_unknown) in
+            [("amount", "JPY", true), ("amount", "USD", false), ("amount_cents", "JPY", false)]
+        {
+            let record = json!({"reporting_currency": "EUR", "rates": {code: 0.5}});
+            let mut flow = flow_with("currency", name, record);
+            flow.fields.get_mut(name).unwrap().field_type = FieldType::Int;
+            assert_eq!(flow.money_of_unknown_scale().contains(&name), is_unknown, "{name} {code}");
         }
     }
 

@@ -19,6 +19,8 @@ const MONEY_WORDS: &str = "amount totalamount amt price subtotal cost fee spend"
 const QUANTITY_WORDS: &str = "total value sum gross net paid";
 const PAYMENT_WORDS: &str =
     "payment transaction txn tx trx order charge purchase basket cart invoice grand";
+/// Names of only these words mean all that a payment costs.
+const WHOLE_PAYMENT_WORDS: &str = "amount totalamount amt total value gross price minor cents";
 /// These make a number something else than money, as in `total_items` or `amount_ratio`.
 const MEASURE_WORDS: &str = "items item count quantity qty orders payments attempts visits ratio rate \
     share percent pct score zscore log level rank band bucket limit threshold points days age weight id";
@@ -72,6 +74,11 @@ pub(super) fn find_money_owner(name: &str) -> Option<Vec<String>> {
 
     words.truncate(position);
     Some(words)
+}
+
+/// Returns whether the name of some money suggests the whole payment, and no fee or refund.
+pub(super) fn is_whole_payment(name: &str) -> bool {
+    own_words(name).iter().all(|word| is_among(word, WHOLE_PAYMENT_WORDS))
 }
 
 /// Returns whether a name suggests money in one fixed currency, as `amount_eur` does.

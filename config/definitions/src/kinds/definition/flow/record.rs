@@ -122,6 +122,15 @@ impl FlowDefinition {
     /// Returns the field that counts of records sum as money, if there is one.
     #[must_use]
     pub fn amount_field(&self) -> Option<&str> {
+        self.stated_amount_field().or_else(|| {
+            let guessed = self.guess_amount_field()?;
+            self.fields.get(guessed).is_some_and(is_money).then_some(guessed)
+        })
+    }
+
+    /// Returns that field unless only its name suggests it. A guess must not end a merchant's monitoring.
+    #[must_use]
+    pub fn stated_amount_field(&self) -> Option<&str> {
         let name = self.record.0.amount.as_deref().unwrap_or("amount");
         if self.fields.get(name).is_some_and(is_money) {
             return Some(name);

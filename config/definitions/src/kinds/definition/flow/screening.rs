@@ -72,7 +72,10 @@ impl FlowDefinition {
         &self,
         rule_sets: impl Iterator<Item = &'s RuleSetDefinition>,
     ) -> Cow<'_, Self> {
-        if !self.may_rescreen_by_default() || self.has_parties() || self.amount_field().is_some() {
+        if !self.may_rescreen_by_default()
+            || self.has_parties()
+            || self.stated_amount_field().is_some()
+        {
             return Cow::Borrowed(self);
         }
 
