@@ -45,7 +45,7 @@ pub struct RecordOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legal_days: Option<u32>,
     /// The numeric field that counts sum as money. It must not be sensitive. If absent, it is the
-    /// field `amount`, or else the first with `unit: money`.
+    /// field `amount`, the first with `unit: money`, or beside a currency a name such as `total_price`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
     /// The currency of that money, such as `EUR`, or the field that has it; the field `currency` if absent.
