@@ -49,6 +49,9 @@ impl Absence {
         }
         let now = agent.runtime.windows().window_peers().now();
         let may_have_started = self.silent_since.is_some_and(|since| since + START_HOLD <= now);
+        if may_have_started && self.quiet.has_stopped() {
+            tracing::info!(node_id = self.node_id, "a stopped member may have started again");
+        }
         if may_have_started {
             self.quiet.revoke(now);
         }

@@ -312,6 +312,7 @@ fn a_stop_holds_until_the_node_may_have_started_again() {
     let silent = std::net::TcpListener::bind(&site.peer_addresses[0]).unwrap();
     eventually(check, |reasons| reasons.contains("cut off"));
     // One timeout can give that reason, but the stop holds until a new start could have decided.
+    eventually(|| site.nodes[2].log(), |log| log.contains("may have started again"));
     site.wait_partial(2, true);
     drop(silent);
     site.destroy(0);
