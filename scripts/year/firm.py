@@ -6,7 +6,7 @@ from collections import defaultdict
 
 from .cluster import Cluster, Node
 from .common import DAY, Json, eventually, expect, from_text, to_text
-from .ledger import RETENTION, Ledger, Payment
+from .ledger import EURO_RATES, RETENTION, Ledger, Payment
 from .report import Report
 
 RETRY_SHARE = 0.005
@@ -18,6 +18,7 @@ MIDNIGHT_MARGIN = 30_000
 # The longest time that a resolution takes, so that each entry must stay.
 LISTED_FOR = "3650d"
 CASES_PER_MISTAKE = 10
+RATE_MISSING = "rate_missing"
 PROBE = {"amount": 1, "currency": "EUR", "card_id": "probe", "device_id": "probe", "device_age_days": 100}
 
 
@@ -61,7 +62,10 @@ class Firm:
         self.note_change(keys, origin=node)
 
         self.ledger.decide(payment)
-        self.report.count_payment(payment, response["degraded"], seconds)
+        marks = [mark for mark in response["degraded"] if mark != RATE_MISSING]
+        lacks_rate = payment.input["currency"] not in EURO_RATES
+        expect(f"whether {payment.request_id} lacks a rate", RATE_MISSING in response["degraded"], lacks_rate)
+        self.report.count_payment(payment, marks, seconds)
         expect(f"the outcome of {payment.request_id} ({payment.decision_id})", response["outcome"], payment.outcome)
 
         if self.random.random() < RETRY_SHARE:
