@@ -27,7 +27,7 @@ describe("on a flow from quickstart", () =>
     currency: "GBP",
     countryField: "ship_to",
     toInput: (card, gross) => newOrder({ pan_token: card, gross }),
-    scanNote: "this page compared 20 decisions",
+    scanNote: "this page compared 21 decisions",
   }));
 
 function testCases({ prepare, queue, ruleSet, list, currency, countryField, toInput, scanNote }) {
