@@ -189,6 +189,10 @@ impl<'a> ListSecrets<'a> {
         if let Some(added) = added {
             patch.add = added;
         }
+        if !list.is_published() {
+            let comments = patch.add.iter_mut().filter_map(|entry| entry.comment.as_mut());
+            comments.chain([&mut *why]).for_each(hide_personal_values);
+        }
         if patch.remove.is_empty() {
             return Ok(());
         }
@@ -218,6 +222,10 @@ impl<'a> ListSecrets<'a> {
 /// Hides a value in a comment or a reason. People write a card number there in other spellings too.
 fn hide_in_remark(remark: &mut String, value: &str) {
     ListEntry::hide_value(remark, value);
+    hide_personal_values(remark);
+}
+
+fn hide_personal_values(remark: &mut String) {
     if personal::is_in_text(&*remark) {
         *remark = personal::redact(remark);
     }

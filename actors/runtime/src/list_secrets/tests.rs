@@ -70,6 +70,17 @@ fn the_branches_of_a_fallback_are_hashed_and_remarks_lose_card_numbers() {
 }
 
 #[test]
+fn the_remarks_of_a_readable_entry_lose_card_numbers() {
+    let catalogue = shop("listed('blocked', email)", &[]);
+    let remark = "paid with 4000 0566 5566 5556";
+    let added = patch(&json!({ "add": [{ "value": "example.org", "comment": remark }] }));
+
+    let (why, body) = store(&catalogue, remark, added).unwrap();
+    assert_eq!(why, "paid with [redacted]");
+    assert_eq!(body["add"][0], json!({ "value": "example.org", "comment": why }));
+}
+
+#[test]
 fn a_put_keeps_domains_samples_and_names_readable() {
     let values = [" Anna@Example.com", "example.org", "sample@example.com"];
     let stored_values = |when| {
