@@ -218,6 +218,10 @@ pub struct ExportedDecision {
     /// take a recorded value only for the same window.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub window_ids: Vec<String>,
+    /// A hash of each look-up with `listed` that hit an entry of people, for backtests of the export.
+    /// Absent if the input hides a value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub list_hits: Vec<String>,
     /// The types that JSON does not show, by name: `decimal`, `time`, and `int` or `float` of a field.
     /// Absent if the flow's version is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -199,7 +199,7 @@ impl Backfill {
         drafts.sort_by_key(|draft| draft.pending.as_ref().map(|pending| pending.as_of));
         for draft in drafts {
             if let Some(pending) = draft.pending.take() {
-                lists.move_to_time(pending.as_of);
+                lists.move_to_time(pending.as_of, &[]);
                 cells::complete(&mut draft.row, &pending, query, columns, lists.edits());
             }
         }

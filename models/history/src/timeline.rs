@@ -150,7 +150,7 @@ impl Timeline {
     fn move_lists_to(&mut self, past: &PastDecision) {
         match past.revision {
             Some(revision) => self.lists.move_to_record(revision, &past.list_results),
-            None => self.lists.move_to_time(past.as_of),
+            None => self.lists.move_to_time(past.as_of, &past.list_results),
         }
     }
 

@@ -273,7 +273,7 @@ impl<'a, 's> Evaluator<'a, 's> {
         let resources = self.resources;
         let facts = self.facts;
         let Some(view) = ListView::of(facts.fields) else { return };
-        if resources.list_values.keys().all(|list| view.edited(list).is_none()) {
+        if resources.list_values.keys().all(|list| !view.has_rows(list)) {
             return;
         }
 

@@ -115,6 +115,10 @@ impl CodeList {
         if faults.is_empty() { Ok(list) } else { Err(faults) }
     }
 
+    pub(crate) fn has_secret_hashes(&self) -> bool {
+        self.hash_keys.keys().any(|key| ListKey::is_secret(key))
+    }
+
     pub(crate) fn has_too_many_keys(&self) -> bool {
         self.hash_keys.keys().filter(|key| !ListKey::is_secret(key)).count() > HASH_KEYS_MAX
     }

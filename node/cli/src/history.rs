@@ -173,11 +173,12 @@ impl FolderFlow {
             ));
         }
 
-        if history.is_export() && flow.list_readers().next().is_some() {
-            output.warn(
-                "The folder lacks the entries that people have added to lists, and hashes match nothing \
-                 here. To count those blocks, use the cluster's records: leave out --data.",
-            );
+        if let Some(reader) = flow.list_readers().find(|reader| reader.needs_secret()) {
+            output.warn(format!(
+                "The hashes in the list {} match only in their cluster. Use the clear CSV, or the \
+                 cluster's records: leave out --data.",
+                reader.list
+            ));
         }
 
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)

@@ -1,4 +1,4 @@
-//! The parts of an exported record that are no columns: its outcomes and its recorded windows.
+//! The parts of an exported record that are no columns: its outcomes, windows and hits of lists.
 //!
 //! A node's windows have counted events that the export lacks, such as older and imported ones.
 
@@ -7,7 +7,7 @@ use verdict_config::definition::Outcome;
 use verdict_config::schema::read_value;
 use verdict_config::{Field, TimestampMs, Value};
 use verdict_decisions::decision::REDACTED;
-use verdict_decisions::{ColumnSource, CompiledFlow};
+use verdict_decisions::{ColumnSource, CompiledFlow, ListEdits};
 use verdict_experiments::event::{OutcomeValue, TextHash};
 use verdict_experiments::label::Label;
 use verdict_labels::fate::Waiver;
@@ -29,6 +29,7 @@ pub fn attachment_of(record: &Map<String, Json>) -> Json {
         "observed": part("observed"),
         "windows": part("windows"),
         "window_ids": part("window_ids"),
+        "list_hits": part("list_hits"),
         "shadow_outcome": shadow_outcome,
         "control_percent": decision["control_group"]["percent"],
         "is_complete": part("observed").is_array() && *part("erased") != true && part("double_of").is_null(),
@@ -46,6 +47,11 @@ impl<'r> Record<'r> {
 
     pub fn window_ids(self) -> impl Iterator<Item = &'r str> {
         self.0["window_ids"].as_array().into_iter().flatten().filter_map(Json::as_str)
+    }
+
+    pub fn list_results(self) -> Vec<u8> {
+        let hits = self.0["list_hits"].as_array().into_iter().flatten();
+        ListEdits::results_of(hits.filter_map(Json::as_str))
     }
 
     pub fn shadow_outcome(self) -> Option<Outcome> {

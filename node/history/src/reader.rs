@@ -471,6 +471,7 @@ impl History {
             input,
             outcome: record.and_then(Record::shadow_outcome).or(outcome),
             labels: labelled.arrivals,
+            list_results: record.map(Record::list_results).unwrap_or_default(),
             ..PastDecision::default()
         });
         Ok(())

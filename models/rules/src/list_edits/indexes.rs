@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use verdict_config::Faults;
 use verdict_config::definition::{ListDefinition, ListEntry, ListRows};
 
+use super::history::Moment;
 use crate::keywords::{KEYWORDS_MAX, KeywordMatcher};
 use crate::lists::{CodeList, Vocabulary};
 use crate::names::{NAMES_MAX, NameList};
@@ -15,7 +16,9 @@ use crate::names::{NAMES_MAX, NameList};
 /// The rows that people have added to lists, at one revision. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct ListEdits {
+    /// With a past moment, these have the rows of all moments.
     lists: Arc<BTreeMap<String, Arc<EditedList>>>,
+    pub(super) moment: Option<Arc<Moment>>,
     /// The look-ups that a record proves to have hit people's entries, by their keys.
     pub(super) recorded_hits: Vec<String>,
 }
@@ -31,7 +34,7 @@ impl ListEdits {
             };
             (name.to_owned(), list)
         };
-        Self { lists: Arc::new(lists.map(update).collect()), recorded_hits: Vec::new() }
+        Self { lists: Arc::new(lists.map(update).collect()), ..Self::default() }
     }
 
     /// Returns whether no list has rows.
@@ -53,6 +56,11 @@ impl ListEdits {
     }
 
     pub(crate) fn get(&self, list: &str) -> Option<&EditedList> {
+        let edited = self.at_any_moment(list)?;
+        self.moment.as_ref().map_or(Some(edited), |moment| moment.edits().get(list))
+    }
+
+    pub(super) fn at_any_moment(&self, list: &str) -> Option<&EditedList> {
         self.lists.get(list).map(Arc::as_ref)
     }
 }

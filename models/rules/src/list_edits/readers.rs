@@ -30,6 +30,12 @@ enum Function<'a> {
 }
 
 impl ListReader<'_> {
+    /// Returns whether the list has hashes that match only under the secret of a cluster.
+    #[must_use]
+    pub fn needs_secret(&self) -> bool {
+        matches!(self.function, Function::Listed(codes) if codes.has_secret_hashes())
+    }
+
     /// Returns whether two readers need the same index.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {

@@ -58,13 +58,28 @@ impl ListEdits {
     /// Takes the hits of `listed` from the results in a record, in place of the last record's.
     pub(super) fn set_recorded_hits(&mut self, recorded: &[u8]) {
         self.recorded_hits.clear();
-        if recorded.is_empty() {
-            return;
+        if !recorded.is_empty() {
+            self.recorded_hits.extend(Self::hits_of(recorded));
         }
+    }
+
+    /// Returns the keys of the look-ups with `listed` that hit people's entries, by a record's results.
+    pub fn hits_of(recorded: &[u8]) -> impl Iterator<Item = String> + use<> {
         let results: Results = serde_json::from_slice(recorded).unwrap_or_default();
         let hits =
             results.into_iter().filter(|(_, found)| matches!(found, Some(Found::Listed(true))));
-        self.recorded_hits.extend(hits.map(|(key, _)| key));
+        hits.map(|(key, _)| key)
+    }
+
+    /// Returns the results of a record with only these hits.
+    pub fn results_of<'a>(hits: impl Iterator<Item = &'a str>) -> Vec<u8> {
+        let results: Results =
+            hits.map(|key| (key.to_owned(), Some(Found::Listed(true)))).collect();
+        if results.is_empty() {
+            Vec::new()
+        } else {
+            serde_json::to_vec(&results).unwrap_or_default()
+        }
     }
 }
 
@@ -110,15 +125,14 @@ impl ListView {
         self.edits.get(list)
     }
 
-    /// Returns the result of a look-up if it differs from that of the list's value. Most look-ups have
-    /// no such result, and never compute their key.
-    fn look_up(
-        &self,
-        list: &str,
-        key: impl FnOnce() -> String,
-        compute: impl FnOnce(&EditedList) -> Option<Found>,
-    ) -> Option<Found> {
-        let Some(found) = self.edited(list).and_then(compute) else {
+    pub(crate) fn has_rows(&self, list: &str) -> bool {
+        self.edits.at_any_moment(list).is_some()
+    }
+
+    /// Returns the result of a look-up if it differs from that of the list's value, as `found` or the
+    /// record says. Most look-ups have no such result, and never compute their key.
+    fn look_up(&self, found: Option<Found>, key: impl FnOnce() -> String) -> Option<Found> {
+        let Some(found) = found else {
             let results = self.results();
             return if results.is_empty() { None } else { results.get(&key())?.clone() };
         };
@@ -172,11 +186,18 @@ impl Resources {
         let Some(view) = ListView::of(facts) else { return in_value };
 
         let function = || format!("listed {:?} {:?}", compiled.form, self.subject(list));
-        let compute = |edited: &EditedList| {
-            let is_listed = test(&edited.codes(self.list_values.get(name)?, compiled));
-            (is_listed != in_value).then_some(Found::Listed(is_listed))
+        let test_edited = |edited: Option<&EditedList>| {
+            Some(test(&edited?.codes(self.list_values.get(name)?, compiled)))
         };
-        match view.look_up(name, || key_of(name, &function(), text), compute) {
+        let may_differ = match &view.edits.moment {
+            None => true,
+            Some(moment) if in_value => moment.hides_entries,
+            Some(_) => test_edited(view.edits.at_any_moment(name)) == Some(true),
+        };
+
+        let is_listed = if may_differ { test_edited(view.edited(name)) } else { None };
+        let found = is_listed.filter(|is_listed| *is_listed != in_value).map(Found::Listed);
+        match view.look_up(found, || key_of(name, &function(), text)) {
             Some(Found::Listed(is_listed)) => is_listed,
             _ => in_value,
         }
@@ -208,7 +229,8 @@ impl Resources {
             Some(Found::KnownShare(share))
         };
         let key = || key_of(name, "known_share", text);
-        match ListView::of(facts).and_then(|view| view.look_up(name, key, compute)) {
+        let look_up = |view: &ListView| view.look_up(view.edited(name).and_then(compute), key);
+        match ListView::of(facts).and_then(look_up) {
             Some(Found::KnownShare(share)) => Some(share),
             _ => Some(words.known_share(text, as_of)),
         }
@@ -239,7 +261,8 @@ impl Resources {
                 let terms = matcher.terms(&found, 0).map(ToString::to_string).collect();
                 (!is_same).then_some(Found::Terms(terms))
             };
-            let changed = view.look_up(name, || key_of(name, "keywords", text), compute);
+            let found = view.edited(name).and_then(compute);
+            let changed = view.look_up(found, || key_of(name, "keywords", text));
             if let Some(Found::Terms(terms)) = changed {
                 hits.replace(list, &terms);
             }

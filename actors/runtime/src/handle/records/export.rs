@@ -8,9 +8,9 @@ use std::sync::Arc;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
-use verdict_config::FieldType;
+use verdict_config::{FieldType, personal};
 use verdict_decisions::decision::REDACTED;
-use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, OpenRecord};
+use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, ListEdits, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{Hit, Match, StoredRecord};
 use verdict_labels::fate::Waiver;
@@ -196,6 +196,11 @@ impl<'a> Writer<'a> {
             }
             push(&mut out, ",\"types\":", &hidden_types(flow))?;
         }
+        // The hashes have no key, so they would give a hidden value away.
+        if !record.list_results().is_empty() && self.shows_whole_input(&record) {
+            let hits: Vec<String> = ListEdits::hits_of(record.list_results()).collect();
+            push(&mut out, ",\"list_hits\":", &hits)?;
+        }
         push(&mut out, ",\"unit\":", &self.unit(&record))?;
         push(&mut out, ",\"erased\":", &record.is_erased())?;
         let sees_values = self.sees_sensitive && !record.is_erased();
@@ -211,6 +216,11 @@ impl<'a> Writer<'a> {
         }
         out.push(b'}');
         String::from_utf8(out).map_err(RuntimeError::internal)
+    }
+
+    fn shows_whole_input(&self, record: &DecisionRecord) -> bool {
+        let is_open = || record.sensitive.is_none() && !personal::is_in_text(&record.open.input);
+        !record.is_erased() && (self.sees_sensitive || is_open())
     }
 
     fn unit<'r>(&self, record: &'r DecisionRecord) -> Option<&'r str> {

@@ -63,6 +63,26 @@ fn an_alias_finds_and_blocks_a_card_at_another_node_and_never_shows_it() {
 }
 
 #[test]
+fn a_backtest_of_an_export_has_the_blocks_of_its_time_and_a_viewer_gets_no_hash_of_them() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let folder = team.cluster.folder.path();
+    let block = json!({ "add": [{ "value": CARD }] });
+    team.pay(0, CARD, 1);
+    team.put(&[json!({ "kind": "list", "name": "cards", "op": "patch", "body": block })]);
+    team.pay(0, CARD, 2);
+
+    assert!(!team.text("viewer", "export-decisions").contains("list_hits"));
+    team.text("operator", "export-decisions --out past.jsonl");
+    team.text("operator", "export live");
+    let command = "backtest --catalogue live --flow pay --data past.jsonl --json";
+    let output = crate::commands::run(folder, "operator", &Vec::from_iter(command.split(' ')));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    let report: Json = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((&report["decisions"], &report["changed"]), (&json!(2), &json!(0)), "{report}");
+}
+
+#[test]
 fn a_backtest_needs_the_scope_only_for_a_change_that_could_reveal_a_value() {
     let team = Team::new(&["eu"], "", json!({}));
     let with_rule = |when: &str| {
