@@ -66,6 +66,8 @@ pub struct CompiledFlow {
     pub(crate) content_hash: [u8; 32],
     pub(crate) evaluation: EvaluationVersion,
     pub(crate) field_names: Vec<Arc<str>>,
+    /// Each table of rates by which a decision converts its amounts.
+    pub(crate) conversions: Vec<Arc<verdict_rules::FlowMoney>>,
     /// Slots of fields with the need `expected`.
     pub(crate) expected: Vec<u32>,
     /// The fields whose names or values a request may write as a file does.

@@ -16,6 +16,8 @@ mod pattern;
 mod re2;
 mod window;
 
+use std::sync::Arc;
+
 use verdict_config::{Code, Fault, Faults, FieldType};
 
 use crate::cost;
@@ -24,7 +26,7 @@ use crate::expression::{Term, Type};
 use crate::resources::ResourcesBuilder;
 use crate::syntax::{Node, NodeKind, Operator, describe_place, hints};
 use crate::unknown_names::unknown_name;
-use crate::{FactNames, Slot, WINDOW_PREFIX};
+use crate::{FactNames, FlowMoney, Slot, WINDOW_PREFIX};
 pub(crate) use key::compile_key_part;
 use literal::{has_fraction, is_adaptable};
 
@@ -37,7 +39,9 @@ pub(crate) struct Checker<'c, 'e> {
     /// Facts in the order in which the checker meets them, with repetition.
     pub(crate) reads: Vec<Slot>,
     /// The money of the windows in the computation that is being checked.
-    pub(crate) money: Option<std::sync::Arc<crate::FlowMoney>>,
+    money: Option<Arc<FlowMoney>>,
+    /// The money in which the whole text states its limits.
+    limit_money: Option<Arc<FlowMoney>>,
 }
 
 /// A node after its type check.
@@ -59,7 +63,21 @@ impl Typed {
     }
 }
 
-impl Checker<'_, '_> {
+impl<'c, 'e> Checker<'c, 'e> {
+    /// Creates the checker of a text, whose tree is `root`.
+    pub(crate) fn new(
+        builder: &'c mut ResourcesBuilder<'e>,
+        (text, root): (&'c str, &Node),
+        path: &'c str,
+        faults: &'c mut Faults,
+    ) -> Self {
+        let reads = Vec::new();
+        let mut checker =
+            Self { builder, text, path, faults, reads, money: None, limit_money: None };
+        checker.limit_money = checker.money_of_limits(root);
+        checker
+    }
+
     pub(crate) fn add_fault(&mut self, code: Code, node: &Node, message: &str) {
         let place = describe_place(self.text, node.span.start);
         self.faults.push(Fault::new(code, self.path, format!("{place}: {message}")));

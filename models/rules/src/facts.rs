@@ -20,13 +20,15 @@ pub struct DerivedFacts {
     features: usize,
     /// The features that compute with a window over money, by their name in rules.
     money: Vec<(String, Arc<FlowMoney>)>,
+    /// The money of the window to whose condition the facts belong.
+    pub(crate) window_money: Option<Arc<FlowMoney>>,
 }
 
 impl DerivedFacts {
     /// Creates the facts from names and types in slot order.
     #[must_use]
     pub fn new(facts: Vec<(String, FieldType)>) -> Self {
-        Self { facts, features: 0, money: Vec::new() }
+        Self { facts, features: 0, money: Vec::new(), window_money: None }
     }
 
     /// Creates the facts of a flow: a float `scores.KEY` for each key, and for a classification

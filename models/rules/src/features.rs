@@ -130,6 +130,12 @@ impl FeatureSet {
         self.features.iter().flat_map(|feature| feature.resources.list_readers())
     }
 
+    /// Returns whether a feature converts an amount into the reporting currency.
+    #[must_use]
+    pub fn converts_money(&self) -> bool {
+        self.features.iter().any(|feature| feature.resources.converts_money)
+    }
+
     /// Returns the list and the field of each call of `listed`.
     pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
         self.features.iter().flat_map(|feature| feature.resources.listed_fields())
@@ -162,14 +168,7 @@ impl FeatureSet {
         for window in &self.windows {
             builder.window(WindowRead::clone(window));
         }
-        let mut checker = Checker {
-            builder: &mut builder,
-            text,
-            path,
-            faults: &mut faults,
-            reads: Vec::new(),
-            money: None,
-        };
+        let mut checker = Checker::new(&mut builder, (text, &node), path, &mut faults);
         let money = checker.money_of_windows(&node);
         let (body, slots) = (checker.check(&node, None), checker.reads);
         let resources = builder.finish().map_err(|more| faults.extend(more));

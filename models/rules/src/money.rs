@@ -44,10 +44,13 @@ impl FlowMoney {
     pub fn new(flow: &FlowDefinition, schema: &Schema) -> Self {
         let currencies = flow.currencies();
         let conversion = |name| Some((schema.slot(name)?, currencies.clone().of_field(name)));
+        let amounts: BTreeMap<u32, Currencies> =
+            flow.money_fields().filter_map(conversion).collect();
+        let has_minor_units = amounts.values().any(Currencies::is_minor);
         Self {
-            amounts: flow.money_fields().filter_map(conversion).collect(),
+            amounts,
             currency: flow.currency_field().and_then(|name| schema.slot(name)),
-            rated_suffix: rated_suffix(&currencies),
+            rated_suffix: rated_suffix(&currencies, has_minor_units),
             currencies,
         }
     }
@@ -88,7 +91,12 @@ impl FlowMoney {
     pub(crate) fn would_mix(&self, function: WindowFunction, key: &[u32], value: u32) -> bool {
         function != WindowFunction::Distinct
             && self.amounts.contains_key(&value)
-            && self.currency.is_some_and(|currency| !key.contains(&currency))
+            && self.spans_currencies(key)
+    }
+
+    /// Returns whether the requests with one value of a key can have several currencies.
+    pub(crate) fn spans_currencies(&self, key: &[u32]) -> bool {
+        self.currency.is_some_and(|currency| !key.contains(&currency))
     }
 
     /// Returns the words that name the currency of a window.
@@ -171,7 +179,8 @@ impl FlowMoney {
 }
 
 /// Returns a short digest of the currencies with a rate, because each series hashes this text.
-fn rated_suffix(currencies: &Currencies) -> String {
+/// Minor units take other factors, so they have other series.
+fn rated_suffix(currencies: &Currencies, has_minor_units: bool) -> String {
     if currencies.rates().is_empty() {
         return String::new();
     }
@@ -179,7 +188,8 @@ fn rated_suffix(currencies: &Currencies) -> String {
     let codes: Vec<&str> = currencies.rates().keys().map(String::as_str).collect();
     let digest = Sha256::digest(codes.join("\n").as_bytes());
     let number = digest.iter().take(8).fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
-    format!(" from {number:x}")
+    let units = if has_minor_units { " in minor units" } else { "" };
+    format!(" from {number:x}{units}")
 }
 
 /// Returns the code in the value of a currency field. A usual one needs no copy.

@@ -61,6 +61,7 @@ pub(crate) struct Resources {
     pub(crate) name_lists: Vec<(Arc<str>, NameList)>,
     pub(crate) name_calls: Vec<NameCall>,
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
+    pub(crate) converts_money: bool,
 }
 
 impl Resources {

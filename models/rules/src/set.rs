@@ -37,6 +37,12 @@ impl CompiledRuleSet {
         self.resources.screens()
     }
 
+    /// Returns whether a rule converts an amount into the reporting currency.
+    #[must_use]
+    pub fn converts_money(&self) -> bool {
+        self.resources.converts_money
+    }
+
     /// Returns the ways in which the set reads lists.
     pub fn list_readers(&self) -> impl Iterator<Item = crate::list_edits::ListReader<'_>> {
         self.resources.list_readers()

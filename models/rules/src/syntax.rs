@@ -34,6 +34,30 @@ pub struct Node {
     pub(crate) depth: u32,
 }
 
+impl Node {
+    /// Returns the node and all nodes below it.
+    pub(crate) fn walk(&self) -> impl Iterator<Item = &Self> {
+        let mut pending = vec![self];
+        std::iter::from_fn(move || {
+            let node = pending.pop()?;
+            match &node.kind {
+                NodeKind::Bool(_) | NodeKind::Number(_) | NodeKind::Text(_) | NodeKind::Name(_) => {
+                }
+                NodeKind::Not(inner) | NodeKind::Negate(inner) => pending.push(inner),
+                NodeKind::Binary(_, left, right) => pending.extend([&**left, &**right]),
+                NodeKind::If(condition, then, otherwise) => {
+                    pending.extend([&**condition, &**then, &**otherwise]);
+                }
+                NodeKind::List(parts)
+                | NodeKind::And(parts)
+                | NodeKind::Or(parts)
+                | NodeKind::Call(_, parts) => pending.extend(parts),
+            }
+            Some(node)
+        })
+    }
+}
+
 /// Kind of a node.
 #[derive(Debug, Clone, PartialEq)]
 pub enum NodeKind {

@@ -93,8 +93,15 @@ impl WindowCounter {
     ) -> Result<Self, Faults> {
         let mut check = Check { definition, context, faults: Faults::new() };
         let (times, keys, value) = (check.times(), check.keys(), check.value());
+        let money = context.money.filter(|[_, counted]| {
+            !name.ends_with(MIXED_SUFFIX)
+                && keys
+                    .as_ref()
+                    .is_none_or(|(_, key)| counted.spans_currencies(&key.plain_fields()))
+        });
         let condition = definition.condition.as_ref().and_then(|text| {
-            let compiled = WindowCondition::compile(text, context);
+            let compiled =
+                WindowCondition::compile(text, money.map(|[_, counted]| counted), context);
             compiled.map_err(|faults| check.faults.extend(faults)).ok()
         });
         check.exact(condition.as_ref());
@@ -120,10 +127,9 @@ impl WindowCounter {
             counts_labels,
             delay_ms,
         };
-        let money = context.money.filter(|[_, counted]| {
-            !name.ends_with(MIXED_SUFFIX)
-                && value
-                    .is_some_and(|value| counted.would_mix(function, &key.plain_fields(), value))
+        let money = money.filter(|[_, counted]| {
+            value.is_some_and(|value| counted.would_mix(function, &key.plain_fields(), value))
+                || condition.as_ref().is_some_and(WindowCondition::converts_money)
         });
         let read = WindowRead {
             money: money.and_then(|[own, counted]| own.with_rates_of(counted)).map(Arc::new),
@@ -221,19 +227,21 @@ impl WindowCounter {
         let part = |slot: Slot| self.schema.window_key(slot, facts.get(slot)?.clone());
         let key = counts.then(|| self.key.value(part))??;
 
-        if self.read.function == WindowFunction::Distinct {
-            // Distinct values are compared like keys.
-            return Some((key, self.value.and_then(part)));
-        }
-
-        let value = self.read.event_value(self.value.and_then(|slot| facts.get(slot)));
-        let Some(money) = self.money.as_ref().filter(|_| !self.mixes_currencies()) else {
-            return Some((key, value.cloned()));
+        // Distinct values are compared like keys.
+        let is_distinct = self.read.function == WindowFunction::Distinct;
+        let value = match is_distinct {
+            true => self.value.and_then(part),
+            false => self.read.event_value(self.value.and_then(|slot| facts.get(slot))).cloned(),
         };
+        let Some(money) = self.money.as_ref().filter(|_| !self.mixes_currencies()) else {
+            return Some((key, value));
+        };
+
         let currency = money.currency_field().and_then(|slot| facts.get(slot));
-        let amount = self.value.zip(value);
-        let value =
-            amount.map(|(field, amount)| money.convert(field, amount, currency, decided_by));
+        let value = match self.value.filter(|field| !is_distinct && money.converts(*field)) {
+            Some(field) => value.map(|amount| money.convert(field, &amount, currency, decided_by)),
+            None => value,
+        };
         Some((money.key(key, currency), value))
     }
 }

@@ -68,6 +68,24 @@ async fn a_flow_that_refuses_todays_requests_needs_an_acceptance_and_its_rollbac
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_int_that_a_window_converts_from_yen_must_say_whether_it_has_cents() {
+    let world = World::start(|_| {}).await;
+    let symbol = json!({ "type": "symbol" });
+    let mut flow = json!({
+        "flow": "payout",
+        "fields": { "card": symbol, "currency": symbol, "amount": { "type": "int" } },
+        "windows": { "paid": { "of": "sum", "over": "1d", "key": "card", "value": "amount" } },
+        "record": { "reporting_currency": "EUR", "rates": { "JPY": 0.0061 } },
+    });
+    let refused = send(&world, put("flow", "payout", &flow)).await;
+    assert!(refused.text.contains("minor_units_unknown: "), "{}", refused.text);
+
+    flow["record"]["minor_units"] = json!(true);
+    let applied = send(&world, put("flow", "payout", &flow)).await;
+    assert_eq!(applied.status, 200, "{}", applied.text);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_the_change_that_introduces_a_harm_is_refused() {
     let world = World::start(|_| {}).await;
     let spare = json!({ "rule_set": "spare", "flow": "payment", "rules": [] });

@@ -107,6 +107,28 @@ async fn a_new_window_is_warm_and_counts_all_nodes_but_no_test() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_changed_rate_is_no_change_of_the_candidate() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let at_rate = |rate: f64| {
+        let symbol = json!({"type": "symbol"});
+        let fields = json!({"card": symbol, "amount": {"type": "int"}, "currency": symbol});
+        let record = json!({"reporting_currency": "EUR", "rates": {"USD": rate}});
+        flow(json!({"fields": fields, "record": record}))
+    };
+    let limit_in = |length| rules(&format!("window_sum(\"{length}\", card, amount) > 500"));
+    let payment = json!({"card": "a", "amount": 600, "currency": "USD"});
+
+    publish(handle, [at_rate(1.0), limit_in("1h")]).await;
+    pay(handle, payment.clone()).await;
+    publish(handle, [at_rate(0.5)]).await;
+    pay(handle, payment).await;
+
+    let report = run(handle, compare(vec![limit_in("2h")]), Other::Absent).await.report.unwrap();
+    assert_eq!((report.decisions, report.changed), (2, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_erasure_and_a_new_mark_reach_a_finished_backtest() {
     let node = shop(1).await;
     let handle = &node.handle;

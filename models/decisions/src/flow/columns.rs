@@ -199,6 +199,12 @@ impl CompiledFlow {
         find(&self.columns, name)
     }
 
+    /// Returns whether decisions depend on exchange rates.
+    #[must_use]
+    pub const fn converts_money(&self) -> bool {
+        !self.conversions.is_empty()
+    }
+
     /// Returns the compiled features.
     #[must_use]
     pub const fn features(&self) -> &FeatureSet {

@@ -272,6 +272,19 @@ impl<'a> Compiler<'a> {
         self.sets.push(set);
     }
 
+    fn conversions(&self) -> Vec<Arc<FlowMoney>> {
+        let mut sets = self.sets.iter().chain(&self.segments);
+        let converts =
+            self.features.converts_money() || sets.any(|set| set.compiled.converts_money());
+        let of_windows = self.windows.iter().filter_map(|read| read.money.as_ref());
+
+        let all = of_windows.chain(self.money.iter().filter(|_| converts));
+        let mut conversions: Vec<_> =
+            all.filter(|money| money.currencies().reporting.is_some()).cloned().collect();
+        conversions.dedup();
+        conversions
+    }
+
     fn environment(&self) -> Environment<'_> {
         Environment {
             schema: &self.schema,
@@ -392,6 +405,7 @@ impl<'a> Compiler<'a> {
                 .filter(|(_, (_, field))| expected(field))
                 .map(|(slot, _)| slot)
                 .collect(),
+            conversions: self.conversions(),
             raw_fields: super::raw_rows::raw_fields(self.definition),
             unit_slot: self.definition.unit.as_deref().and_then(|name| self.schema.slot(name)),
             unit_name: self.definition.unit.as_deref().unwrap_or("unit").into(),

@@ -108,12 +108,13 @@ impl CompiledFlow {
         names
             .extend(self.counters_of(&other.flow).flat_map(|it| it.fields().map(|(name, _)| name)));
         let record = &other.record.0;
-        names.extend(other.currency_field().into_iter().chain(record.amount.as_deref()));
+        names.extend(other.currency_field().into_iter().chain(other.amount_field()));
         let money = serde_json::json!({
             "amount": record.amount,
             "currency": record.currency,
             "reporting_currency": record.reporting_currency,
             "rates": record.rates,
+            "minor_units": record.minor_units,
         });
 
         let fields = other.fields.iter().filter(|(name, _)| names.contains(&name.as_str()));
@@ -175,7 +176,7 @@ impl CompiledFlow {
     pub fn window_events_of(&self, decision: &CountedDecision<'_>) -> Vec<WindowEvent> {
         self.window_events_with(
             decision,
-            &self.past_lists(|lists| lists.move_to_time(decision.as_of)),
+            &self.past_lists(|lists| lists.move_to_time(decision.as_of, &[])),
         )
     }
 

@@ -97,8 +97,7 @@ impl Session {
             add_mark(&mut marks, WINDOWS_YOUNG_PREFIX, &model.interface.name);
         }
 
-        let money = self.inputs.flow.windows.iter().find_map(|read| read.money.as_ref());
-        if money.is_some_and(|money| money.lacks_rate(&self.inputs.facts)) {
+        if self.inputs.flow.conversions.iter().any(|money| money.lacks_rate(&self.inputs.facts)) {
             marks.push(RATE_MISSING.into());
         }
         marks

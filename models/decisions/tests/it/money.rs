@@ -19,7 +19,7 @@ fn rates() -> Json {
 /// Returns a flow with a named sum and the equal call. It declines from a sum of 2,000.
 fn world(record: Json) -> World {
     let windows = json!({"spent": {"of": "sum", "over": "24h", "key": "card", "value": "amount"}});
-    let when = format!("{CALL} + amount > 2000 && amount > 100");
+    let when = format!("{CALL} + amount > 2000 && amount > 10");
     let rules = json!([{"id": "limit", "when": when, "then": {"outcome": "decline"}}]);
 
     let mut world = World::new(flow()).with("windows", windows).with("record", record);
@@ -99,12 +99,69 @@ fn a_changed_rate_keeps_the_series_and_older_evaluations_keep_theirs() {
     assert_eq!(series(older), r#""24h", card, amount)"#);
 }
 
+fn declining(when: &str) -> World {
+    let rules = json!([{"id": "limit", "when": when, "then": {"outcome": "decline"}}]);
+    let mut world = world(rates()).rules("risk", rules);
+    world.flow["fields"]["balance"] = json!({"type": "decimal"});
+    world
+}
+
 #[test]
-fn only_the_amount_beside_a_window_is_converted() {
+fn the_amount_beside_a_window_is_converted() {
     for (spent, outcome) in [("1981", "approve"), ("1982", "decline")] {
         let world = world(rates()).window(CALL, decimal(spent));
         assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], outcome);
     }
+}
+
+#[test]
+fn a_guest_has_the_limit_of_a_customer() {
+    let world = declining(&format!("has(balance) ? {CALL} + amount > 2000 : amount > 2000"));
+    assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], "approve");
+    assert_eq!(world.answer_to(payment(400_000, "JPY"))["outcome"], "decline");
+}
+
+#[test]
+fn an_amount_stays_as_sent_where_it_meets_no_limit_of_the_reporting_currency() {
+    for when in ["amount == 3000", "amount > balance", r#"currency == "JPY" && amount > 2000"#] {
+        let world = declining(&format!("{CALL} > 2000 || {when}")).window(CALL, decimal("0"));
+        let mut input = payment(3_000, "JPY");
+        input["balance"] = json!(2_500);
+        assert_eq!(world.answer_to(input)["outcome"], "decline", "{when}");
+    }
+}
+
+#[test]
+fn a_rule_without_a_window_converts_by_a_call() {
+    let world = declining("converted(amount) > 2000").with("windows", json!({}));
+    assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], "approve");
+    assert_eq!(world.answer_to(payment(400_000, "JPY"))["outcome"], "decline");
+    assert_eq!(world.answer_to(payment(20, "GBP"))["degraded"], json!(["rate_missing"]));
+}
+
+#[test]
+fn the_condition_of_a_window_has_its_limits_in_the_reporting_currency() {
+    let small = json!({"of": "count", "over": "1h", "key": "card", "where": "amount < 5"});
+    let world = world(rates()).with("windows", json!({"small": small})).with("rules", json!([]));
+    let keys = |amount, currency| -> Vec<Value> {
+        let events = world.decide(payment(amount, currency)).window_events;
+        events.into_iter().map(|event| event.key).collect()
+    };
+
+    assert_eq!(keys(1, "EUR").len(), 1);
+    assert_eq!(keys(100, "JPY"), keys(1, "EUR"));
+    assert_eq!(keys(1_000, "JPY"), []);
+}
+
+#[test]
+fn stated_minor_units_convert_yen_into_cents() {
+    let mut record = rates();
+    record["minor_units"] = json!(true);
+    let in_cents = event_of(&world(record), payment(3_000, "JPY"));
+    let in_euros = event_of(&world(rates()), payment(3_000, "JPY"));
+
+    assert_eq!(in_cents.value, Some(decimal("1830")));
+    assert_ne!(in_cents.read.series_text(), in_euros.read.series_text());
 }
 
 #[test]

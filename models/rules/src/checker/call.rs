@@ -13,7 +13,7 @@ use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 45] = [
+const FUNCTIONS: [&str; 46] = [
     "contains",
     "startsWith",
     "endsWith",
@@ -21,6 +21,7 @@ const FUNCTIONS: [&str; 45] = [
     "lower",
     "email_domain",
     "network",
+    "converted",
     "substring",
     "size",
     "has",
@@ -83,6 +84,7 @@ impl Checker<'_, '_> {
             ("network", [address, lengths @ ..]) if lengths.len() <= 2 => {
                 self.network(address, lengths)
             }
+            ("converted", [amount]) => self.converted(amount),
             ("substring", [text, start, end]) => self.substring(text, start, end),
             ("size", [of]) => self.size(of),
             ("keywords", [list, field]) => self.keywords(node, list, field),
@@ -469,6 +471,7 @@ fn usage(name: &str) -> Option<&'static str> {
         "lower" => "lower(text)",
         "email_domain" => "email_domain(address)",
         "network" => "network(ip), or network(ip, 16, 48) with the lengths for IPv4 and IPv6",
+        "converted" => "converted(amount)",
         "substring" => "text.substring(0, 6)",
         "size" => "size(text or set)",
         "keywords" => "keywords(\"list\", field)",

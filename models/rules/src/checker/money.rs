@@ -1,7 +1,7 @@
-//! The currency of a request's amount in a computation with a window over money.
+//! The currency of a request's amount in an expression.
 //!
 //! In `window_sum("24h", card, amount) + amount > 2000`, the window is in the reporting currency. So
-//! the checker converts `amount` too, but only within that comparison.
+//! the checker converts `amount` too, and in the other limits of that condition.
 
 use std::sync::Arc;
 
@@ -9,16 +9,56 @@ use super::window::key_nodes;
 use super::{Checker, Typed};
 use crate::expression::{Term, Type};
 use crate::syntax::{Node, NodeKind, Operator};
-use crate::{FlowMoney, Slot, WindowFunction};
+use crate::{FactNames, FlowMoney, Slot, WindowFunction};
 
 impl Checker<'_, '_> {
     /// Returns the money of the windows in the computation that a node begins or belongs to.
     pub(super) fn money_in_scope(&self, node: &Node) -> Option<Arc<FlowMoney>> {
         match &node.kind {
             NodeKind::Binary(operator, left, right) if !is_arithmetic(*operator) => {
-                self.money_of_windows(left).or_else(|| self.money_of_windows(right))
+                let of_limit =
+                    || self.limit_money.clone().filter(|money| self.is_limit(node, money));
+                self.money_of_windows(left)
+                    .or_else(|| self.money_of_windows(right))
+                    .or_else(of_limit)
             }
             _ => self.money.clone().or_else(|| self.money_of_windows(node)),
+        }
+    }
+
+    /// Returns the money of a text that reads a window over money, or is a window's condition.
+    /// A text that names the currency tells currencies apart by itself.
+    pub(super) fn money_of_limits(&self, root: &Node) -> Option<Arc<FlowMoney>> {
+        let of_window = self.builder.environment.derived.window_money.clone();
+        let money =
+            of_window.or_else(|| root.walk().find_map(|node| self.money_of_windows(node)))?;
+
+        let currency = money.currency_field()?;
+        root.walk().all(|node| self.field_of(node) != Some(currency)).then_some(money)
+    }
+
+    /// Returns whether a comparison has only amounts and limits. A round amount is round as it was sent,
+    /// and the currency of another number is unknown.
+    fn is_limit(&self, comparison: &Node, money: &FlowMoney) -> bool {
+        let environment = self.builder.environment;
+        let names = FactNames { schema: environment.schema, derived: environment.derived };
+
+        comparison.walk().all(|node| match &node.kind {
+            NodeKind::Binary(operator, ..) => !matches!(
+                operator,
+                Operator::Equal | Operator::NotEqual | Operator::In | Operator::Modulo
+            ),
+            NodeKind::Name(name) => {
+                names.resolve(name).is_none_or(|(slot, of)| !of.is_number() || money.converts(slot))
+            }
+            _ => true,
+        })
+    }
+
+    fn field_of(&self, node: &Node) -> Option<Slot> {
+        match &node.kind {
+            NodeKind::Name(name) => self.builder.environment.schema.slot(name),
+            _ => None,
         }
     }
 
@@ -37,10 +77,7 @@ impl Checker<'_, '_> {
             NodeKind::Call(name, arguments) if name.starts_with("window_") => {
                 let mut functions = WindowFunction::ALL.into_iter();
                 let function = functions.find(|function| function.as_str() == &**name)?;
-                let field = |node: &Node| match &node.kind {
-                    NodeKind::Name(name) => environment.schema.slot(name),
-                    _ => None,
-                };
+                let field = |node: &Node| self.field_of(node);
                 let key: Vec<Slot> =
                     key_nodes(arguments.get(1)?).iter().filter_map(field).collect();
                 money
@@ -62,7 +99,24 @@ impl Checker<'_, '_> {
         let Some(money) = self.money.clone().filter(|money| money.converts(slot)) else {
             return Typed::Term(Term::Fact(slot, of), of);
         };
+        self.convert_amount(slot, of, money)
+    }
+
+    /// Checks a call of `converted`.
+    pub(super) fn converted(&mut self, amount: &Node) -> Option<Typed> {
+        let (slot, field_type) = self.fact(amount)?;
+        let Some(money) = self.builder.environment.money.filter(|money| money.converts(slot))
+        else {
+            let message = "converted takes a field with `unit: money`, in a flow with \
+                           `record.reporting_currency`";
+            return self.add_type_fault(amount, message);
+        };
+        Some(self.convert_amount(slot, Type::of(field_type), Arc::clone(money)))
+    }
+
+    fn convert_amount(&mut self, slot: Slot, of: Type, money: Arc<FlowMoney>) -> Typed {
         self.reads.extend(money.currency_field());
+        self.builder.built.converts_money = true;
         Typed::Term(Term::Converted(slot, of, money), of)
     }
 }

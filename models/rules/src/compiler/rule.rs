@@ -154,7 +154,7 @@ fn check_when(
             return None;
         }
     };
-    let mut checker = Checker { builder, text, path, faults, reads: Vec::new(), money: None };
+    let mut checker = Checker::new(builder, (text, &node), path, faults);
     let mut parts = Vec::new();
     conjuncts(&node, &mut parts);
     let checked: Vec<Option<CompiledClause>> = parts

@@ -1,5 +1,7 @@
 //! The condition of a named window, compiled as a rule set of one rule.
 
+use std::sync::Arc;
+
 use verdict_config::definition::{
     Effect, LabelValue, Outcome, RuleDefinition, RuleSetDefinition, UnknownPolicy,
 };
@@ -10,8 +12,8 @@ use crate::list_edits::ListReader;
 use crate::syntax::{Node, NodeKind, Operator, describe_place, parse_expression_within};
 use crate::unknown_names::unknown_name;
 use crate::{
-    CompiledRuleSet, DerivedFacts, Environment, EvaluationInput, FEATURE_PREFIX, Phase, RuleMask,
-    Scratch, Slot, WINDOW_PREFIX, compile,
+    CompiledRuleSet, DerivedFacts, Environment, EvaluationInput, FEATURE_PREFIX, FlowMoney, Phase,
+    RuleMask, Scratch, Slot, WINDOW_PREFIX, compile,
 };
 
 const PATH: &str = "where";
@@ -38,7 +40,12 @@ pub(super) const fn label_text(label: LabelValue) -> &'static str {
 }
 
 impl WindowCondition {
-    pub fn compile(text: &str, context: &CounterContext<'_>) -> Result<Self, Faults> {
+    /// Compiles a condition. With `money`, its limits are in the reporting currency.
+    pub fn compile(
+        text: &str,
+        money: Option<&Arc<FlowMoney>>,
+        context: &CounterContext<'_>,
+    ) -> Result<Self, Faults> {
         let node = parse_expression_within(text, &context.limits).ok();
         let mut words =
             Words { text, context, outcome: false, label: false, faults: Faults::new() };
@@ -47,10 +54,12 @@ impl WindowCondition {
             return Err(words.faults);
         }
         let facts = [OUTCOME, LABEL].map(|name| (name.to_owned(), FieldType::Symbol));
+        let mut derived = DerivedFacts::new(facts.into());
+        derived.window_money = money.cloned();
         let environment = Environment {
-            money: None,
+            money,
             schema: context.counted,
-            derived: &DerivedFacts::new(facts.into()),
+            derived: &derived,
             windows: &[],
             lists: context.lists,
             tables: context.tables,
@@ -69,6 +78,10 @@ impl WindowCondition {
             reads_outcome: words.outcome,
             reads_label: words.label,
         })
+    }
+
+    pub fn converts_money(&self) -> bool {
+        self.set.converts_money()
     }
 
     pub fn list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {

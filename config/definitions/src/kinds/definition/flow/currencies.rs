@@ -44,13 +44,21 @@ pub struct Currencies {
     rates: BTreeMap<String, f64>,
     /// Whether amounts are in minor units, such as cents. Rates are for whole units all the same.
     is_minor: bool,
+    /// The numbers that are in minor units if they are money.
+    minor_fields: Vec<String>,
 }
 
 impl Currencies {
-    /// Returns the conversion of one field. Its name says whether it is in minor units.
+    /// Returns the conversion of one field.
     #[must_use]
     pub fn of_field(self, name: &str) -> Self {
-        Self { is_minor: is_minor(name), ..self }
+        Self { is_minor: self.minor_fields.iter().any(|field| field == name), ..self }
+    }
+
+    /// Returns whether the amounts are in minor units.
+    #[must_use]
+    pub const fn is_minor(&self) -> bool {
+        self.is_minor
     }
 
     /// Returns the value of one unit of each currency in the reporting currency.
@@ -98,7 +106,8 @@ impl Currencies {
             Some(_) => None,
             None => Some(self.fixed.as_ref().or(counted.reporting.as_ref())?.clone()),
         };
-        Some(Self { field: self.field.clone(), fixed, is_minor: self.is_minor, ..counted.clone() })
+        let reporting = counted.reporting.clone();
+        Some(Self { fixed, reporting, rates: counted.rates.clone(), ..self.clone() })
     }
 }
 
@@ -183,12 +192,26 @@ impl FlowDefinition {
     pub fn money_of_unknown_scale(&self) -> Vec<&str> {
         let record = &self.record.0;
         let units = record.reporting_currency.as_deref().map(minor_units);
-        if record.rates.keys().all(|code| Some(minor_units(code)) == units) {
+        let has_same_units = record.rates.keys().all(|code| Some(minor_units(code)) == units);
+        if has_same_units || record.minor_units.is_some() {
             return Vec::new();
         }
 
         let is_int = |name: &&str| self.fields[*name].field_type == FieldType::Int;
-        self.money_fields().filter(is_int).filter(|name| !is_minor(name)).collect()
+        let minor_fields = self.minor_fields();
+        let is_unknown = |name: &&str| !minor_fields.iter().any(|field| field == name);
+        self.money_fields().filter(is_int).filter(is_unknown).collect()
+    }
+
+    /// Returns the numbers that are in minor units if they are money. An int beside an amount in cents is too.
+    fn minor_fields(&self) -> Vec<String> {
+        let has_cents = self.amount_field().is_some_and(is_minor);
+        let numbers = self.fields.iter().filter(|(_, field)| field.field_type.is_number());
+        let found = numbers.filter(|(name, field)| {
+            let is_implied = has_cents && field.field_type == FieldType::Int;
+            is_minor(name) || self.record.0.minor_units.unwrap_or(is_implied)
+        });
+        found.map(|(name, _)| name.clone()).collect()
     }
 
     fn guess_money_fields(&self) -> Vec<&str> {
@@ -232,13 +255,15 @@ impl FlowDefinition {
         let field = self.currency_field();
         let stated = record.currency.as_ref().or(record.reporting_currency.as_ref());
 
-        Currencies {
+        let currencies = Currencies {
             field: field.map(str::to_owned),
             reporting: record.reporting_currency.clone(),
             fixed: stated.filter(|_| field.is_none()).cloned(),
             rates: record.rates.clone(),
-            is_minor: self.amount_field().is_some_and(is_minor),
-        }
+            is_minor: false,
+            minor_fields: self.minor_fields(),
+        };
+        currencies.of_field(self.amount_field().unwrap_or_default())
     }
 
     pub(super) fn add_rate_faults(&self, faults: &mut BoundedFaults) {
@@ -395,6 +420,26 @@ mod tests {
             let mut flow = flow_with("currency", name, record);
             flow.fields.get_mut(name).unwrap().field_type = FieldType::Int;
             assert_eq!(flow.money_of_unknown_scale().contains(&name), is_unknown, "{name} {code}");
+        }
+    }
+
+    #[test]
+    fn the_flow_or_a_name_says_which_fields_are_in_cents() {
+        for (amount, stated, expected) in [
+            ("amount", Some(true), "amount rest shipping_fee"),
+            ("amount", Some(false), ""),
+            ("amount_minor", None, "amount_minor shipping_fee"),
+            ("amount_minor", Some(false), "amount_minor"),
+        ] {
+            let record =
+                json!({"reporting_currency": "EUR", "rates": {"JPY": 0.5}, "minor_units": stated});
+            let mut flow = flow_with("currency", amount, record);
+            flow.fields.insert("shipping_fee".into(), crate::Field::plain(FieldType::Int));
+
+            let mut found = flow.minor_fields();
+            found.sort_unstable();
+            assert_eq!(found.join(" "), expected, "{amount} {stated:?}");
+            assert!(flow.money_of_unknown_scale().is_empty());
         }
     }
 

@@ -57,6 +57,9 @@ pub struct RecordOptions {
     /// The value of one unit of each other currency in the reporting currency, such as `USD: 0.92`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rates: BTreeMap<String, f64>,
+    /// Whether amounts are in minor units, such as cents. A name with `minor` or `cents` says so too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minor_units: Option<bool>,
 }
 
 /// The key `record` of a flow: the mode alone, or a map with it.
@@ -83,6 +86,7 @@ impl Serialize for RecordDefinition {
                 currency: None,
                 reporting_currency: None,
                 rates,
+                minor_units: None,
             } if rates.is_empty() => Written::Mode(*mode),
             options => Written::Options(options.clone()),
         }
