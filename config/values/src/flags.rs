@@ -96,7 +96,7 @@ pub use file::{
     relax_flag, split_file,
 };
 pub use fractional::HashVersion;
-pub use hash::{Murmur3, hash_unit, murmur3, position};
+pub use hash::{hash_unit, murmur3, position};
 pub use json::{JSON_DEPTH_MAX, JsonFault, parse_strict};
 pub use logic::{LOGIC_DEPTH_MAX, LOGIC_NODES_MAX, Logic, LogicError, STEPS_MAX};
 pub use reachable::VariantReach;

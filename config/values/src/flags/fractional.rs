@@ -13,7 +13,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::cbor;
-use super::hash::{Murmur3, murmur3, position};
+use super::hash::{hash_joined, murmur3, position};
 use super::logic::datum::{Datum, Number};
 use super::logic::node::Node;
 
@@ -87,25 +87,16 @@ impl HashVersion {
             (Self::V1, Datum::Text(text)) if text.is_empty() => None,
             (Self::V1 | Self::V2, Datum::Text(text)) => Some(murmur3(text.as_bytes())),
             (Self::V1 | Self::V2, _) | (Self::V3, Datum::Null | Datum::List(_)) => None,
-            (Self::V3, key) => {
-                let mut hash = Murmur3::new();
-                cbor::encode(&mut hash, key);
-                Some(hash.finish())
-            }
+            (Self::V3, key) => Some(murmur3(&cbor::encode(key))),
         }
     }
 
     /// Returns the hash of a unit for a flag.
     pub(super) fn hash_unit(self, flag_key: &str, targeting_key: &str) -> u32 {
-        let mut hash = Murmur3::new();
         match self {
-            Self::V1 | Self::V2 => {
-                hash.write(flag_key.as_bytes());
-                hash.write(targeting_key.as_bytes());
-            }
-            Self::V3 => cbor::encode_pair(&mut hash, flag_key, targeting_key),
+            Self::V1 | Self::V2 => hash_joined(flag_key, targeting_key),
+            Self::V3 => murmur3(&cbor::encode_pair(flag_key, targeting_key)),
         }
-        hash.finish()
     }
 
     /// Returns the bucket of a hash: the first whose cumulative weight is above its position.

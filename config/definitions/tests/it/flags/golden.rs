@@ -27,12 +27,6 @@ fn murmur3_gives_the_reference_values() {
     ];
     for (text, expected) in cases {
         assert_eq!(murmur3(text.as_bytes()), expected, "{text}");
-        // Pieces of any size give the same hash.
-        for size in 1..6 {
-            let mut hash = verdict_config::flags::Murmur3::new();
-            text.as_bytes().chunks(size).for_each(|piece| hash.write(piece));
-            assert_eq!(hash.finish(), expected, "{text} in pieces of {size}");
-        }
     }
 }
 
