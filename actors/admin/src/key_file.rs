@@ -10,10 +10,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use argon2::Argon2;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use chacha20poly1305::aead::{Aead, KeyInit};
 use chacha20poly1305::{ChaCha20Poly1305, Key, Nonce};
+use pem::{EncodeConfig, LineEnding, Pem};
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::signature::Ed25519KeyPair;
 use serde::{Deserialize, Serialize};
@@ -204,7 +203,8 @@ impl KeyFile {
     #[must_use]
     pub fn authorities_pem(&self) -> String {
         let certificates = self.authorities.iter().filter_map(|text| hex::decode(text).ok());
-        certificates.map(|der| encode_pem(&der)).collect()
+        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+        certificates.map(|der| pem::encode_config(&Pem::new("CERTIFICATE", der), config)).collect()
     }
 
     /// Decrypts the private key.
@@ -248,21 +248,6 @@ impl KeyFile {
         write_atomically(path, &unfinished, &text, Access::Owner, Durability::Content)
             .map_err(failed)
     }
-}
-
-/// Encodes a certificate as PEM (RFC 7468): base64 in lines of 64.
-fn encode_pem(der: &[u8]) -> String {
-    let text = BASE64.encode(der);
-    let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");
-    let mut rest = text.as_str();
-    while !rest.is_empty() {
-        let (line, tail) = rest.split_at(rest.len().min(64));
-        pem.push_str(line);
-        pem.push('\n');
-        rest = tail;
-    }
-    pem.push_str("-----END CERTIFICATE-----\n");
-    pem
 }
 
 impl DecryptedKey {

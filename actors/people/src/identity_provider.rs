@@ -14,9 +14,10 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value as Json;
 use tokio::sync::Semaphore;
-use verdict_api::{FinishSignOn, SignOnBegun, percent_encode};
+use verdict_api::{FinishSignOn, SignOnBegun};
 use verdict_cluster::ClusterError;
 use verdict_cluster::keys::digest;
+use verdict_config::encoding::percent_encode;
 use verdict_config::settings::{SignOnSettings, is_private_url};
 use verdict_config::{Code, Fault};
 use verdict_outbound::{

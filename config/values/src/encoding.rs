@@ -1,6 +1,16 @@
-//! Encodings of catalogue files: UTF-8, with or without a byte-order mark.
+//! Encodings of texts: UTF-8 in catalogue files, and percent signs in addresses.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::{Code, Fault};
+
+/// Percent-encodes everything but the unreserved characters of RFC 3986.
+#[must_use]
+pub fn percent_encode(text: &str) -> String {
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
+}
 
 /// Returns the text of a file, without its byte-order mark.
 ///

@@ -11,6 +11,7 @@ use clap::Args;
 use indexmap::IndexMap;
 use serde_json::json;
 use verdict_api::{self as api, BeginSignOn, FinishSignOn, SignOnBegun, SignedOn};
+use verdict_config::encoding::percent_encode;
 use verdict_disk::{Access, Durability, write_atomically};
 
 use crate::client::{HttpClient, call_route};
@@ -182,7 +183,7 @@ pub fn logout(target: &Target, output: &Output) -> CommandResult {
     let has_ended = response.status == 401;
     let ended = if has_ended { json!({}) } else { crate::client::require_success(response)? };
     let id_token = load(ID_TOKENS_FILE).shift_remove(client.url());
-    let hint = id_token.map(|token| format!("&id_token_hint={}", api::percent_encode(&token)));
+    let hint = id_token.map(|token| format!("&id_token_hint={}", percent_encode(&token)));
     let hint = hint.unwrap_or_default();
     let sign_out_url = ended["sign_out_url"].as_str().map(|url| format!("{url}{hint}"));
     store(KEYS_FILE, client.url(), None)?;

@@ -67,23 +67,13 @@ fn parse_header(name: &str, value: &[u8]) -> Option<(HeaderName, HeaderValue)> {
     Some((name.trim().parse().ok()?, value))
 }
 
-fn decode_percents(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
-    }
-    bytes
-}
-
 /// Returns the valid headers among the pairs `name=value` of OpenTelemetry's variable for a signal.
 fn headers_of_environment(signal: &str) -> HeaderMap {
     let own = std::env::var(format!("OTEL_EXPORTER_OTLP_{}_HEADERS", signal.to_uppercase()));
     let text = own.or_else(|_| std::env::var("OTEL_EXPORTER_OTLP_HEADERS")).unwrap_or_default();
     let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
-    pairs.filter_map(|(name, value)| parse_header(name, &decode_percents(value))).collect()
+    let decode = |value: &str| percent_encoding::percent_decode_str(value).collect::<Vec<u8>>();
+    pairs.filter_map(|(name, value)| parse_header(name, &decode(value))).collect()
 }
 
 impl Connection {

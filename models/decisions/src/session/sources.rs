@@ -45,14 +45,6 @@ fn text_of(value: Json) -> String {
     }
 }
 
-fn percent_encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
-}
-
 /// Finds a part by its pointer. A language model gives its JSON as a text, often between fences.
 fn find_part(answer: &Json, pointer: &str) -> Option<Json> {
     let mut part = Cow::Borrowed(answer);
@@ -118,7 +110,7 @@ impl DecisionInputs {
             let path = fill_template(&source.path, |name| {
                 let text = text_of(self.field_json(name).unwrap_or_default());
                 is_due &= !text.is_empty();
-                percent_encoded(&text)
+                verdict_config::encoding::percent_encode(&text)
             });
             let body = source.body.as_ref().map(|it| self.fill_body(it, &mut is_due).to_string());
             calls.push(match is_due {

@@ -6,6 +6,7 @@
 mod forms;
 
 use axum::http::Uri;
+use percent_encoding::percent_decode_str;
 use schemars::SchemaGenerator;
 use serde::de::DeserializeOwned;
 use serde::de::value::MapDeserializer;
@@ -228,33 +229,16 @@ pub(super) fn read_segment(text: &str) -> HandlerResult<String> {
         .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
 }
 
-/// Decodes `%41` and `+`. Returns `None` if an escape is invalid or the result is not UTF-8.
+/// Decodes `%41` and `+`. Returns `None` if the result is not UTF-8.
 #[must_use]
 fn decode(text: &str) -> Option<String> {
-    percent_decode(text, true)
+    decode_segment(&text.replace('+', " "))
 }
 
 /// Decodes `%41` in a path segment, where `+` is a literal character.
 #[must_use]
 pub(super) fn decode_segment(text: &str) -> Option<String> {
-    percent_decode(text, false)
-}
-
-fn percent_decode(text: &str, plus_is_space: bool) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'+' if plus_is_space => bytes.push(b' '),
-            b'%' => {
-                let high = char::from(rest.next()?).to_digit(16)?;
-                let low = char::from(rest.next()?).to_digit(16)?;
-                bytes.push(u8::try_from(high * 16 + low).ok()?);
-            }
-            other => bytes.push(other),
-        }
-    }
-    String::from_utf8(bytes).ok()
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
 #[cfg(test)]
