@@ -24,14 +24,16 @@
 //! bytes, quotes and positions that the crate discards, so a layer would have to parse every byte
 //! twice. A property test compares both readers on texts that both accept.
 
+use std::borrow::Cow;
 use std::io::{BufRead, Chain, Cursor, Read};
+
+use encoding_rs::Encoding;
 
 use crate::cell::Spelling;
 pub use crate::excerpt::quote_excerpt;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault};
 
-mod encodings;
 mod format_detection;
 mod header;
 mod layout;
@@ -40,7 +42,6 @@ mod rows;
 mod scan;
 mod spreadsheet_errors;
 
-pub use encodings::{EncodingEvidence, decode_table};
 pub use header::{ExpectedColumns, check_header};
 pub use layout::Layout;
 pub use record::CsvRecord;
@@ -333,7 +334,19 @@ impl CsvText {
     }
 }
 
-/// Reads a complete text, in one of the encodings of [`decode_table`].
+/// Converts a text that begins with a byte-order mark to UTF-8. Other bytes stay as they are.
+#[must_use]
+pub fn decode_table(bytes: &[u8]) -> Cow<'_, [u8]> {
+    let decode = |(encoding, mark): (&'static Encoding, usize)| {
+        encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..])
+    };
+    match Encoding::for_bom(bytes).and_then(decode) {
+        Some(Cow::Owned(text)) => text.into_bytes().into(),
+        _ => bytes.into(),
+    }
+}
+
+/// Reads a complete text in UTF-8, or in the encoding of its byte-order mark.
 ///
 /// # Errors
 /// Every fault, at most [`FAULTS_MAX`](crate::fault::FAULTS_MAX), and a last one with the number of

@@ -9,6 +9,7 @@ use std::fs::File;
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
+use encoding_rs::Encoding;
 use verdict_config::cell::{DateOrder, DecimalMark, Spelling, TimeSteps};
 use verdict_config::csv::CsvText;
 use verdict_config::time::parse_duration_ms;
@@ -45,6 +46,14 @@ pub struct TableArgs {
     /// Sheet of a spreadsheet that has several.
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     sheet: Option<String>,
+    /// Encoding of a text without a byte-order mark, such as windows-1252 from Excel; default: UTF-8.
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding, help_heading = HEADING)]
+    encoding: Option<&'static Encoding>,
+}
+
+fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or("write an encoding such as windows-1252, macintosh, utf-16le or shift_jis")
 }
 
 const TIME_UNITS: [&str; 5] = ["ms", "s", "m", "h", "d"];
@@ -137,6 +146,7 @@ impl TableArgs {
         let options = ReadOptions {
             spelling,
             sheet: self.sheet.clone(),
+            encoding: self.encoding,
             keeps_blank_rows: purpose == Purpose::EachRow,
             passes_faults: purpose == Purpose::Import,
         };
@@ -173,6 +183,10 @@ impl TableArgs {
                     .get_or_insert(Order::from_str(value, true).or(Err("write dmy or mdy"))?);
                 return Ok(());
             }
+            "encoding" => {
+                self.encoding.get_or_insert(parse_encoding(value)?);
+                return Ok(());
+            }
             "time_unit" if !TIME_UNITS.contains(&value) => return Err("write ms, s, m, h or d"),
             "time_unit" => &mut self.time_unit,
             "time_zone" => &mut self.time_zone,
@@ -180,7 +194,7 @@ impl TableArgs {
             "sheet" => &mut self.sheet,
             _ => {
                 return Err(
-                    "write decimal, date_order, time_zone, time_unit, time_origin or sheet",
+                    "write decimal, date_order, time_zone, time_unit, time_origin, sheet or encoding",
                 );
             }
         };
@@ -199,6 +213,7 @@ impl TableArgs {
             ("time_unit", self.time_unit.clone()),
             ("time_origin", self.time_origin.clone()),
             ("sheet", self.sheet.clone()),
+            ("encoding", self.encoding.map(|encoding| encoding.name().to_owned())),
         ];
         given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }

@@ -229,11 +229,11 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
   await page
     .getByLabel("CSV file")
     .setInputFiles({ name: "mac.csv", mimeType: "text/csv", buffer: Buffer.from("value\nM\x9fller\n", "latin1") });
-  await page.getByText("The encoding of mac.csv is in doubt").waitFor();
+  await page.getByText("mac.csv is not in UTF-8").waitFor();
   await page.getByLabel("CSV file").setInputFiles({
     name: "a.csv",
     mimeType: "text/csv",
-    buffer: Buffer.from("value;comment\r\nM\xfcller;x\r\n", "latin1"),
+    buffer: Buffer.from("\ufeffvalue;comment\r\nMüller;x\r\n"),
   });
   await page.getByText("Read 1 row from a.csv").waitFor();
   await open(`/decisions/${(await pay("tested", "tested")).decision_id}`);

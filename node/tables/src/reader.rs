@@ -23,6 +23,8 @@ pub struct ReadOptions {
     pub spelling: Spelling,
     /// The sheet of a spreadsheet.
     pub sheet: Option<String>,
+    /// The encoding of a text without a byte-order mark, if it is not UTF-8.
+    pub encoding: Option<&'static encoding_rs::Encoding>,
     /// Whether a row without any value is a row, so that each line gets a result.
     pub keeps_blank_rows: bool,
     /// Whether a faulty row is returned by [`TableReader::read`], and does not refuse the file.
@@ -64,7 +66,7 @@ impl TableReader {
             return Self::from_stream(file, name, options, progress);
         }
         let mut notes = Vec::new();
-        let text = unpack::unpack(file, options.sheet.as_deref(), &mut notes);
+        let text = unpack::unpack(file, options, &mut notes);
         let text = text.map_err(|fault| in_file(fault, name))?;
         let (file, is_json) = (Arc::new(text.file), text.is_json);
         let placed = |faults: Vec<CsvFault>| -> Faults {

@@ -1,13 +1,13 @@
 //! Conversion of every format to CSV or JSON lines in UTF-8, in temporary files without a name.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 
+use encoding_rs::{Encoding, UTF_8};
 use encoding_rs_io::DecodeReaderBytesBuilder;
-use verdict_values::csv::EncodingEvidence;
 use verdict_values::{Code, Fault};
 
-use crate::{json, parquet_files, spreadsheet, unreadable};
+use crate::{ReadOptions, json, parquet_files, spreadsheet, unreadable};
 
 /// A packed file may grow to this many times its size, or to [`UNPACKED_BYTES_FREE`] if that is more.
 const GROWTH_MAX: u64 = 200;
@@ -76,7 +76,12 @@ fn head(mut file: &File) -> Result<Vec<u8>, Fault> {
 }
 
 /// Recognises the format by the content.
-pub fn unpack(mut file: File, sheet: Option<&str>, notes: &mut Vec<String>) -> Result<Text, Fault> {
+pub fn unpack(
+    mut file: File,
+    options: &ReadOptions,
+    notes: &mut Vec<String>,
+) -> Result<Text, Fault> {
+    let sheet = options.sheet.as_deref();
     let bytes = file.metadata().map_err(unreadable)?.len();
     let limit = bytes.saturating_mul(GROWTH_MAX).clamp(UNPACKED_BYTES_FREE, BYTES_MAX);
     if head(&file)?.starts_with(b"\x1f\x8b") {
@@ -99,7 +104,7 @@ pub fn unpack(mut file: File, sheet: Option<&str>, notes: &mut Vec<String>) -> R
         })?;
         return Ok(Text { file, is_json: true });
     }
-    let file = decode(file, notes)?;
+    let file = decode(file, options.encoding)?;
     let start = head(&file)?;
     let text = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&start);
     let mark = (start.len() - text.len()) as u64;
@@ -117,17 +122,13 @@ pub fn unpack(mut file: File, sheet: Option<&str>, notes: &mut Vec<String>) -> R
     }
 }
 
-fn decode(mut file: File, notes: &mut Vec<String>) -> Result<File, Fault> {
-    let (mut evidence, mut bytes) = (EncodingEvidence::default(), BufReader::new(&file));
-    while let chunk @ [_, ..] = bytes.fill_buf().map_err(unreadable)? {
-        evidence.add(chunk);
-        let count = chunk.len();
-        bytes.consume(count);
+/// Converts a text to UTF-8. A byte-order mark goes before the stated encoding.
+fn decode(file: File, stated: Option<&'static Encoding>) -> Result<File, Fault> {
+    let marked = Encoding::for_bom(&head(&file)?).map(|(encoding, _)| encoding);
+    match marked.or(stated).filter(|encoding| *encoding != UTF_8) {
+        Some(encoding) => {
+            copy(DecodeReaderBytesBuilder::new().encoding(Some(encoding)).build(file))
+        }
+        None => Ok(file),
     }
-    file.rewind().map_err(unreadable)?;
-    let Some(encoding) = evidence.finish() else { return Ok(file) };
-    if encoding.is_single_byte() {
-        notes.push("the file is not in UTF-8, and is read as Windows-1252".to_owned());
-    }
-    copy(DecodeReaderBytesBuilder::new().encoding(Some(encoding)).build(file))
 }

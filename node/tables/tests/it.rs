@@ -70,7 +70,7 @@ fn every_form_gives_the_clean_rows() {
         r#"{"shop":"C","amount":null,"day":"2026-02-14"}"#,
     ];
     let forms: [(Vec<u8>, &str); 18] = [
-        (b"shop;amount;day\r\nCaf\xe9;1.234;01.02.2026\r\nB;7,5;13.02.2026\r\nC;NA;14.02.2026\r\n".into(), "Windows-1252"),
+        ("shop;amount;day\r\nCafé;1.234;01.02.2026\r\nB;7,5;13.02.2026\r\nC;NA;14.02.2026\r\n".into(), ""),
         ("shop,amount,day\nCafé,\"$1,234\",2/1/2026\nB,$7.50,2/13/2026\nC,,2/14/2026".into(), ""),
         (format!("\u{feff}{}", CLEAN.replace(',', "\t")).encode_utf16().flat_map(u16::to_le_bytes).collect(), ""),
         (gzip(CLEAN.as_bytes()), ""),
@@ -96,6 +96,25 @@ fn every_form_gives_the_clean_rows() {
             notes.contains(note) && notes.is_empty() == note.is_empty(),
             "form {position}: {notes}"
         );
+    }
+}
+
+#[test]
+fn a_text_has_the_encoding_of_its_mark_or_the_stated_one() {
+    let read_shop = |bytes: &[u8], encoding| {
+        let options = ReadOptions { encoding, ..ReadOptions::default() };
+        let table = open(bytes, &options).ok()?.read_all(1).ok()?;
+        Some(table.rows.get(0)?.get(0)?.to_owned())
+    };
+
+    let western = b"shop,amount\nM\xfcller,1\n";
+    assert_eq!(read_shop(western, None), None);
+    for (bytes, encoding) in [
+        (&western[..], encoding_rs::WINDOWS_1252),
+        (b"shop,amount\nM\x9fller,1\n", encoding_rs::MACINTOSH),
+        ("\u{feff}shop,amount\nMüller,1\n".as_bytes(), encoding_rs::WINDOWS_1252),
+    ] {
+        assert_eq!(read_shop(bytes, Some(encoding)).as_deref(), Some("Müller"));
     }
 }
 

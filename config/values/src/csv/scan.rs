@@ -281,7 +281,7 @@ impl Scanner {
                 let byte = error.as_bytes().get(at).copied().unwrap_or_default();
                 let message = format!(
                     "the byte {byte:#04x} is not UTF-8 (the file may be in another encoding, or mix \
-                     two): save it as CSV in UTF-8"
+                     two): save it as CSV in UTF-8, or give a table --encoding windows-1252"
                 );
                 let fault = CsvFault::new(position_of(&record.cells, at), message);
                 record.cells.clear();

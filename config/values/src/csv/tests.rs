@@ -95,9 +95,9 @@ fn headers_are_checked() {
 }
 
 #[test]
-fn separators_and_encodings_are_detected() {
+fn separators_and_byte_order_marks_are_detected() {
     for text in [
-        &b"a;\"b, c\"\n1,5,7;caf\xe9\n"[..],
+        &b"a;\"b, c\"\n1,5,7;caf\xc3\xa9\n"[..],
         b"\xef\xbb\xbfa;b, c\r\n1,5,7;caf\xc3\xa9\r\n",
         b"a\tb, c\n1,5,7\tcaf\xc3\xa9\n",
         b"a|b, c\n1,5,7|caf\xc3\xa9\n",
@@ -122,6 +122,7 @@ fn other_file_formats_are_detected() {
     check(b"{\"a\": 1}\n{\"a\": 2}\n", "JSON");
     check(b"<!DOCTYPE html>", "HTML");
     check_fault(b"a,b\n\xc3\xa9,caf\xe9\n", (2, 3), "0xe9");
+    check_fault(b"a,b\n1,caf\xe9\n", (2, 3), "--encoding");
     check_fault(b"a,b\n1,\xc8\xe2\xe0\xed\n", (2, 3), "0xc8");
     check_fault(b"a,b\n1,x\0y\n", (2, 3), "U+0000");
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use verdict_config::catalogue::{HISTORY_FILE, YamlPositions, read_yaml};
+use verdict_config::catalogue::{HISTORY_FILE, YamlPositions, decode_utf8, read_yaml};
 use verdict_config::csv::decode_table;
 use verdict_config::{Code, Fault, Faults};
 use verdict_history_files::description::{Description, FileDescription};
@@ -22,8 +22,9 @@ const LISTS: [&str; 5] =
 /// Parses a description. `file` stands in the faults.
 pub fn parse(file: &str, bytes: &[u8]) -> Result<Description, Faults> {
     let bytes = decode_table(bytes);
-    let text = String::from_utf8_lossy(&bytes);
-    let mut document = read_yaml(file, &text)?.json;
+    let text =
+        decode_utf8(&bytes).map_err(|fault| vec![Fault { file: Some(file.into()), ..fault }])?;
+    let mut document = read_yaml(file, text)?.json;
     for pointer in LISTS {
         if let Some(name @ Json::String(_)) = document.pointer_mut(pointer) {
             *name = json!([name.take()]);
@@ -133,9 +134,8 @@ pub fn spelling(
     let is_named = named.iter().any(|named| is_same_file(named.as_deref(), file));
 
     let mut options = given.clone();
-    for (name, value) in
-        description.spelling.iter().filter(|(name, _)| is_named || *name != "sheet")
-    {
+    let applies = |name: &str| is_named || !matches!(name, "sheet" | "encoding");
+    for (name, value) in description.spelling.iter().filter(|(name, _)| applies(name)) {
         options.set_saved(name, value).map_err(Failure::new)?;
     }
     Ok(options)

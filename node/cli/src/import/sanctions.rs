@@ -149,8 +149,9 @@ fn read_file(path: &Path, reading: &mut Reading) -> Result<FileTime, Failure> {
         ));
     }
     let bytes = decode_table(&bytes);
-    let text = str::from_utf8(&bytes)
-        .map_err(|_| "the text is not UTF-8: give the file as it was downloaded".to_owned());
+    let text = str::from_utf8(&bytes).map_err(|_| {
+        "the text is not UTF-8: give the file as it was downloaded, or save it in UTF-8".to_owned()
+    });
     if text.as_deref().is_ok_and(ends_inside_a_row) {
         reading.unfinished.push(path.display().to_string());
     }

@@ -181,10 +181,7 @@ async function readText(file: File): Promise<string> {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    // These bytes are letters on a Mac and signs on Windows. A wrong guess gives entries that never match.
-    if (bytes.some((byte) => byte >= 0x80 && byte < 0xa0))
-      throw new Error(`The encoding of ${file.name} is in doubt: save it as CSV in UTF-8.`);
-    return new TextDecoder("windows-1252").decode(bytes);
+    throw new Error(`${file.name} is not in UTF-8: save it as "CSV UTF-8".`);
   }
 }
 
