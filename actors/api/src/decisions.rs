@@ -218,10 +218,13 @@ pub struct ExportedDecision {
     /// take a recorded value only for the same window.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub window_ids: Vec<String>,
-    /// A hash of each look-up with `listed` that hit an entry of people, for backtests of the export.
-    /// Absent if the input hides a value.
+    /// The results that people's entries of lists have changed, by a hash of each look-up. A backtest of
+    /// the export takes them. Absent if the input hides a value.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub list_results: Map<String, Json>,
+    /// A hash of each list that people have edited, and of each call of `listed` that these results cover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub list_hits: Vec<String>,
+    pub list_ids: Vec<String>,
     /// The types that JSON does not show, by name: `decimal`, `time`, and `int` or `float` of a field.
     /// Absent if the flow's version is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

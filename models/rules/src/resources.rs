@@ -1,6 +1,6 @@
 //! Resources that the expressions of one rule set share: atoms, lists, tables, windows and slots.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use verdict_config::definition::ListDefinition;
@@ -62,6 +62,8 @@ pub(crate) struct Resources {
     pub(crate) name_calls: Vec<NameCall>,
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
     pub(crate) converts_money: bool,
+    /// The list and the canonical text of each call of `listed`.
+    pub(crate) listed_calls: BTreeSet<(String, String)>,
 }
 
 impl Resources {

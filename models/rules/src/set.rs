@@ -43,6 +43,11 @@ impl CompiledRuleSet {
         self.resources.converts_money
     }
 
+    /// Returns the list and the text of each call of `listed`.
+    pub fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
+        self.resources.listed_calls.iter()
+    }
+
     /// Returns the ways in which the set reads lists.
     pub fn list_readers(&self) -> impl Iterator<Item = crate::list_edits::ListReader<'_>> {
         self.resources.list_readers()

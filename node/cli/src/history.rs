@@ -168,7 +168,8 @@ impl FolderFlow {
         if history.is_export() && !computed.is_empty() {
             output.warn(format!(
                 "Some records lack these windows as the flow defines them: {}. They count only the export's \
-                 rows, and differ from a node's if that has older or imported events.",
+                 rows, at today's exchange rates, and differ from a node's if that has older or imported \
+                 events.",
                 computed.join(", ")
             ));
         }

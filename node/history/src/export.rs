@@ -2,12 +2,14 @@
 //!
 //! A node's windows have counted events that the export lacks, such as older and imported ones.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value as Json, json};
 use verdict_config::definition::Outcome;
 use verdict_config::schema::read_value;
 use verdict_config::{Field, TimestampMs, Value};
 use verdict_decisions::decision::REDACTED;
-use verdict_decisions::{ColumnSource, CompiledFlow, ListEdits};
+use verdict_decisions::{ColumnSource, CompiledFlow};
 use verdict_experiments::event::{OutcomeValue, TextHash};
 use verdict_experiments::label::Label;
 use verdict_labels::fate::Waiver;
@@ -29,7 +31,8 @@ pub fn attachment_of(record: &Map<String, Json>) -> Json {
         "observed": part("observed"),
         "windows": part("windows"),
         "window_ids": part("window_ids"),
-        "list_hits": part("list_hits"),
+        "list_results": part("list_results"),
+        "list_ids": part("list_ids"),
         "shadow_outcome": shadow_outcome,
         "control_percent": decision["control_group"]["percent"],
         "is_complete": part("observed").is_array() && *part("erased") != true && part("double_of").is_null(),
@@ -50,8 +53,13 @@ impl<'r> Record<'r> {
     }
 
     pub fn list_results(self) -> Vec<u8> {
-        let hits = self.0["list_hits"].as_array().into_iter().flatten();
-        ListEdits::results_of(hits.filter_map(Json::as_str))
+        let results = Some(&self.0["list_results"]).filter(|results| results.is_object());
+        results.map(|results| results.to_string().into_bytes()).unwrap_or_default()
+    }
+
+    pub fn list_ids(self) -> BTreeSet<String> {
+        let ids = self.0["list_ids"].as_array().into_iter().flatten();
+        ids.filter_map(Json::as_str).map(str::to_owned).collect()
     }
 
     pub fn shadow_outcome(self) -> Option<Outcome> {

@@ -1,5 +1,6 @@
 //! The rows of a history in the order of time, each with its label.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -22,6 +23,9 @@ use crate::labelled::Labelled;
 use crate::outcomes::{FileOutcome, Outcomes, compare_times};
 use crate::sorter::{self, Sorted, Sorter};
 use crate::{Chronicle, ProblemKind, Problems, disk_fault, report};
+
+/// Only an edit of a call on a list makes a new set, so an export has few.
+const LIST_ID_SETS_MAX: usize = 1_024;
 
 /// The meaning of a history's columns, and its period.
 #[derive(Debug, Clone, Default)]
@@ -106,6 +110,8 @@ pub struct History {
     reads_observed: bool,
     /// The windows that all records of an export have.
     window_ids: Vec<String>,
+    /// The different sets of calls on lists that the records of an export answer.
+    list_ids: BTreeSet<BTreeSet<String>>,
     pub(crate) outcomes: Option<Outcomes>,
     /// The rows, if the file is in another order.
     sorted: Option<Sorted>,
@@ -157,6 +163,7 @@ impl History {
         let reads_observed =
             has_records && definition.is_some() && outcomes.is_none() && label.is_none();
         let mut window_ids: Option<Vec<String>> = None;
+        let mut list_ids = BTreeSet::new();
         let orders_records = table.has_attachment() && !options.keeps_order;
         let mut export_order = ExportOrder::default();
         let mut each = |row: &Row, at| {
@@ -172,6 +179,9 @@ impl History {
                 let ids = window_ids
                     .get_or_insert_with(|| record.window_ids().map(str::to_owned).collect());
                 ids.retain(|id| record.window_ids().any(|own| own == id));
+                if list_ids.len() < LIST_ID_SETS_MAX {
+                    list_ids.insert(record.list_ids());
+                }
             }
             label_time.iter().flat_map(|it| it.time(row)).for_each(|at| times.add(at));
             if let Some((outcomes, id)) =
@@ -221,6 +231,7 @@ impl History {
             definition: definition.map_or_else(Label::of_resolutions, Label::new),
             reads_observed,
             window_ids: window_ids.unwrap_or_default(),
+            list_ids,
             outcomes,
             sorted: None,
             export_order,
@@ -332,6 +343,12 @@ impl History {
             .filter(|window| self.window_ids.contains(&window.id))
             .map(|window| window.position)
             .collect()
+    }
+
+    /// Returns a call of `listed` that needs people's entries, which some records of an export lack.
+    #[must_use]
+    pub fn find_unrecorded_call<'f>(&self, flow: &'f CompiledFlow) -> Option<&'f str> {
+        self.list_ids.iter().find_map(|ids| flow.find_unrecorded_call(ids))
     }
 
     /// Returns the outcomes of their file, or of an export. Call it after the last row.

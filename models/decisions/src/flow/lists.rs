@@ -6,10 +6,16 @@
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
+use sha2::{Digest, Sha256};
 use verdict_rules::list_edits::{ListEdits, ListHistory, ListReader};
 
 use super::CompiledFlow;
 use crate::DecisionRecord;
+
+fn list_id(text: &str) -> String {
+    let digest = Sha256::digest(text);
+    format!("{:08x}", u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]]))
+}
 
 impl CompiledFlow {
     /// Returns the names of the lists that the flow was compiled against.
@@ -23,6 +29,26 @@ impl CompiledFlow {
         let of_rules = sets.flat_map(|set| set.compiled.list_readers());
         let of_conditions = self.source_conditions.list_readers().chain(self.window_list_readers());
         of_rules.chain(self.features.list_readers()).chain(of_conditions)
+    }
+
+    fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
+        let sets = self.sets.iter().chain(&self.segments);
+        sets.flat_map(|set| set.compiled.listed_calls()).chain(self.features.listed_calls())
+    }
+
+    /// Returns a hash of each list that people have edited, and of this flow's calls of `listed` on these.
+    /// They tell a reader of an export which calls its records can answer.
+    #[must_use]
+    pub fn list_ids(&self, edits: &ListEdits) -> BTreeSet<String> {
+        let calls = self.listed_calls().filter(|(list, _)| edits.rows(list).is_some());
+        edits.names().chain(calls.map(|(_, call)| call.as_str())).map(list_id).collect()
+    }
+
+    /// Returns a call of `listed` that needs people's entries, which a record with these ids lacks.
+    #[must_use]
+    pub fn find_unrecorded_call(&self, ids: &BTreeSet<String>) -> Option<&str> {
+        let mut calls = self.listed_calls().filter(|(list, _)| ids.contains(&list_id(list)));
+        calls.find(|(_, call)| !ids.contains(&list_id(call))).map(|(_, call)| call.as_str())
     }
 
     fn window_list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {

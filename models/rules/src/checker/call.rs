@@ -364,6 +364,7 @@ impl Checker<'_, '_> {
         let Some(id) = self.builder.code_list(name, slot) else {
             return self.add_unknown_list(list, name);
         };
+        self.builder.built.listed_calls.insert((name.to_owned(), node.to_string()));
         let kind = match subject? {
             Ok(field) => AtomKind::Listed { list: id?, field },
             Err(text) => AtomKind::ListedText { list: id?, text },

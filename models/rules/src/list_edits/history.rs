@@ -132,7 +132,7 @@ impl ListHistory {
     /// Moves to a time. `results` are those of an exported record, or empty.
     pub fn move_to_time(&mut self, at: TimestampMs, results: &[u8]) {
         self.move_to(self.steps.partition_point(|step| step.at <= at));
-        self.edits.set_recorded_hits(results);
+        self.edits.set_recorded(results);
     }
 
     /// Moves to the revision of a recorded decision. Ended rows leave the catalogue before records

@@ -9,6 +9,7 @@ use verdict_config::Faults;
 use verdict_config::definition::{ListDefinition, ListEntry, ListRows};
 
 use super::history::Moment;
+use super::view::Results;
 use crate::keywords::{KEYWORDS_MAX, KeywordMatcher};
 use crate::lists::{CodeList, Vocabulary};
 use crate::names::{NAMES_MAX, NameList};
@@ -19,8 +20,8 @@ pub struct ListEdits {
     /// With a past moment, these have the rows of all moments.
     lists: Arc<BTreeMap<String, Arc<EditedList>>>,
     pub(super) moment: Option<Arc<Moment>>,
-    /// The look-ups that a record proves to have hit people's entries, by their keys.
-    pub(super) recorded_hits: Vec<String>,
+    /// The results that a record proves people's entries to have given.
+    pub(super) recorded: Results,
 }
 
 impl ListEdits {
@@ -40,7 +41,12 @@ impl ListEdits {
     /// Returns whether no list has rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.lists.is_empty() && self.recorded_hits.is_empty()
+        self.lists.is_empty() && self.recorded.is_empty()
+    }
+
+    /// Returns the names of the lists that have rows.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.lists.keys().map(String::as_str)
     }
 
     /// Returns the rows of a list, if it has any.

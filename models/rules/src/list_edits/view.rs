@@ -22,7 +22,7 @@ use crate::resources::Resources;
 /// The result of a look-up. Records store it as JSON.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Found {
+pub(super) enum Found {
     Listed(bool),
     Terms(Vec<String>),
     KnownShare(f64),
@@ -30,7 +30,7 @@ enum Found {
 }
 
 /// Results by the key of their look-up. `None` means that the list's value gives the same result.
-type Results = BTreeMap<String, Option<Found>>;
+pub(super) type Results = BTreeMap<String, Option<Found>>;
 
 /// The edits of lists for a new decision, or the recorded results for a replay.
 #[derive(Debug)]
@@ -49,37 +49,23 @@ impl ListEdits {
     /// Lets all rules and features that read some facts see these edits.
     pub fn attach_to(&self, facts: &mut Facts) {
         if !self.is_empty() {
-            let hit = |key: &String| (key.clone(), Some(Found::Listed(true)));
-            let results = Mutex::new(self.recorded_hits.iter().map(hit).collect());
+            let results = Mutex::new(self.recorded.clone());
             ListView { edits: self.clone(), results }.attach_to(facts);
         }
     }
 
-    /// Takes the hits of `listed` from the results in a record, in place of the last record's.
-    pub(super) fn set_recorded_hits(&mut self, recorded: &[u8]) {
-        self.recorded_hits.clear();
+    /// Takes the results in a record, in place of the last record's.
+    pub(super) fn set_recorded(&mut self, recorded: &[u8]) {
+        self.recorded.clear();
         if !recorded.is_empty() {
-            self.recorded_hits.extend(Self::hits_of(recorded));
+            self.recorded = serde_json::from_slice(recorded).unwrap_or_default();
         }
     }
 
-    /// Returns the keys of the look-ups with `listed` that hit people's entries, by a record's results.
-    pub fn hits_of(recorded: &[u8]) -> impl Iterator<Item = String> + use<> {
-        let results: Results = serde_json::from_slice(recorded).unwrap_or_default();
-        let hits =
-            results.into_iter().filter(|(_, found)| matches!(found, Some(Found::Listed(true))));
-        hits.map(|(key, _)| key)
-    }
-
-    /// Returns the results of a record with only these hits.
-    pub fn results_of<'a>(hits: impl Iterator<Item = &'a str>) -> Vec<u8> {
-        let results: Results =
-            hits.map(|key| (key.to_owned(), Some(Found::Listed(true)))).collect();
-        if results.is_empty() {
-            Vec::new()
-        } else {
-            serde_json::to_vec(&results).unwrap_or_default()
-        }
+    /// Takes only the hits of `listed` from them.
+    pub(super) fn set_recorded_hits(&mut self, recorded: &[u8]) {
+        self.set_recorded(recorded);
+        self.recorded.retain(|_, found| matches!(found, Some(Found::Listed(true))));
     }
 }
 

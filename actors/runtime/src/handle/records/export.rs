@@ -2,7 +2,7 @@
 //!
 //! An export copies the stored texts of the response and of the input, and does not parse them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 use verdict_config::{FieldType, personal};
 use verdict_decisions::decision::REDACTED;
-use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, ListEdits, OpenRecord};
+use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{Hit, Match, StoredRecord};
 use verdict_labels::fate::Waiver;
@@ -30,6 +30,8 @@ pub(super) struct Writer<'a> {
     flows: HashMap<[u8; 32], Option<Arc<CompiledFlow>>>,
     /// The ids of their windows.
     window_ids: HashMap<[u8; 32], Vec<String>>,
+    /// The ids of their calls on lists.
+    list_ids: HashMap<[u8; 32], BTreeSet<String>>,
 }
 
 /// The score in a response.
@@ -56,7 +58,13 @@ fn members(object: &[u8]) -> &[u8] {
 
 impl<'a> Writer<'a> {
     pub fn new(core: &'a RuntimeCore, sees_sensitive: bool) -> Self {
-        Self { core, sees_sensitive, flows: HashMap::new(), window_ids: HashMap::new() }
+        Self {
+            core,
+            sees_sensitive,
+            flows: HashMap::new(),
+            window_ids: HashMap::new(),
+            list_ids: HashMap::new(),
+        }
     }
 
     fn read(&self, hit: &Hit) -> Result<(StoredRecord, DecisionRecord), RuntimeError> {
@@ -196,11 +204,7 @@ impl<'a> Writer<'a> {
             }
             push(&mut out, ",\"types\":", &hidden_types(flow))?;
         }
-        // The hashes have no key, so they would give a hidden value away.
-        if !record.list_results().is_empty() && self.shows_whole_input(&record) {
-            let hits: Vec<String> = ListEdits::hits_of(record.list_results()).collect();
-            push(&mut out, ",\"list_hits\":", &hits)?;
-        }
+        self.push_lists(&mut out, &record)?;
         push(&mut out, ",\"unit\":", &self.unit(&record))?;
         push(&mut out, ",\"erased\":", &record.is_erased())?;
         let sees_values = self.sees_sensitive && !record.is_erased();
@@ -216,6 +220,29 @@ impl<'a> Writer<'a> {
         }
         out.push(b'}');
         String::from_utf8(out).map_err(RuntimeError::internal)
+    }
+
+    /// Appends what a backtest needs of people's entries in lists.
+    fn push_lists(
+        &mut self,
+        out: &mut Vec<u8>,
+        record: &DecisionRecord,
+    ) -> Result<(), RuntimeError> {
+        // The hashes of the results have no key, so they would give a hidden value away.
+        let lists = &self.core.serving.state().lists;
+        let results = record.list_results();
+        if (lists.is_empty() && results.is_empty()) || !self.shows_whole_input(record) {
+            return Ok(());
+        }
+        if !results.is_empty() {
+            out.extend_from_slice(b",\"list_results\":");
+            out.extend_from_slice(results);
+        }
+
+        let hash = record.open.flow_hash;
+        let Some(Some(flow)) = self.flows.get(&hash) else { return Ok(()) };
+        let ids = self.list_ids.entry(hash).or_insert_with(|| flow.list_ids(lists));
+        push(out, ",\"list_ids\":", &*ids)
     }
 
     fn shows_whole_input(&self, record: &DecisionRecord) -> bool {

@@ -71,7 +71,7 @@ fn a_backtest_of_an_export_has_the_blocks_of_its_time_and_a_viewer_gets_no_hash_
     team.put(&[json!({ "kind": "list", "name": "cards", "op": "patch", "body": block })]);
     team.pay(0, CARD, 2);
 
-    assert!(!team.text("viewer", "export-decisions").contains("list_hits"));
+    assert!(!team.text("viewer", "export-decisions").contains("list_results"));
     team.text("operator", "export-decisions --out past.jsonl");
     team.text("operator", "export live");
     let command = "backtest --catalogue live --flow pay --data past.jsonl --json";
@@ -80,6 +80,14 @@ fn a_backtest_of_an_export_has_the_blocks_of_its_time_and_a_viewer_gets_no_hash_
 
     let report: Json = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((&report["decisions"], &report["changed"]), (&json!(2), &json!(0)), "{report}");
+
+    let mut set = rules(100);
+    set["rules"][1]["when"] = r#"listed("cards", card.lower())"#.into();
+    team.put(&[put("rule_set", "limits", &set)]);
+    team.text("operator", "export live");
+    let refused = crate::commands::run(folder, "operator", &Vec::from_iter(command.split(' ')));
+    assert!(!refused.status.success());
+    assert!(format!("{refused:?}").contains("did not look them up"), "{refused:?}");
 }
 
 #[test]
