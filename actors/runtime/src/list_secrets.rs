@@ -23,6 +23,11 @@ pub use self::scan::ClearValueScan;
 pub(crate) use self::unmatched::find_unmatched_hashes;
 use crate::aliases::{Aliases, UNIT};
 
+/// The signs around a value in a sentence.
+const PUNCTUATION: [char; 10] = ['.', ',', ':', ';', '!', '?', '(', ')', '"', '\''];
+/// The most words of a reason that are compared with a list.
+const WORDS_MAX: usize = 256;
+
 /// The stored forms of the values of one list.
 pub struct ListSecrets<'a> {
     list: &'a str,
@@ -176,6 +181,22 @@ impl<'a> ListSecrets<'a> {
         Ok(hashed.and_then(|list| serde_json::to_vec(&list).ok()))
     }
 
+    /// Hides the words of a reason that rows have as hashes. The removal of a row names no value.
+    fn hide_listed_words(&self, why: &mut String, rows: &ListRows) {
+        if !self.is_hashed {
+            return;
+        }
+
+        let words = why.split_whitespace().map(|word| word.trim_matches(PUNCTUATION));
+        let is_listed =
+            |word: &&str| self.hash(word).iter().any(|hash| rows.with_value(hash).next().is_some());
+        let listed: Vec<String> =
+            words.take(WORDS_MAX).filter(is_listed).map(str::to_owned).collect();
+        for word in &listed {
+            ListEntry::hide_value(why, word);
+        }
+    }
+
     /// Replaces the values of a patch by those that the list has or gets.
     fn hash_patch(
         &self,
@@ -192,6 +213,7 @@ impl<'a> ListSecrets<'a> {
         if !list.is_published() {
             let comments = patch.add.iter_mut().filter_map(|entry| entry.comment.as_mut());
             comments.chain([&mut *why]).for_each(hide_personal_values);
+            self.hide_listed_words(why, rows);
         }
         if patch.remove.is_empty() {
             return Ok(());

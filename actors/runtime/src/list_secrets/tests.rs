@@ -81,6 +81,18 @@ fn the_remarks_of_a_readable_entry_lose_card_numbers() {
 }
 
 #[test]
+fn the_reason_for_removing_a_row_loses_its_value() {
+    let added = patch(&json!({ "add": [{ "value": hash("tok_4711") }] }));
+    let catalogue = commit(&shop("listed('blocked', email)", &[]), "ann", "stolen", vec![added]);
+
+    let removal = patch(&json!({ "remove_rows": [1] }));
+    assert_eq!(
+        store(&catalogue, "found again: tok_4711.", removal).unwrap().0,
+        "found again: ***."
+    );
+}
+
+#[test]
 fn a_put_keeps_domains_samples_and_names_readable() {
     let values = [" Anna@Example.com", "example.org", "sample@example.com"];
     let stored_values = |when| {
