@@ -45,7 +45,7 @@ pub(super) struct CloseArgs {
     /// Only cases whose decisions have the same reason codes as those of this case.
     #[arg(long, value_name = "CASE")]
     like: Option<u64>,
-    /// Only cases whose expected loss is at most this amount.
+    /// Only cases whose expected loss is at most this amount. A case has it rounded: 1,049 as 1,000.
     #[arg(long, value_name = "AMOUNT")]
     expected_loss_max: Option<u64>,
     /// In place of a filter: all cases of the queue.
