@@ -179,6 +179,8 @@ class Ledger:
 
     def apply_policy(self, payment: Payment) -> str:
         windows = {name: value or 0 for name, value in payment.windows.items()}
+        # A rule with a window has its limits in the reporting currency.
+        _, converted = payment.reported_money
 
         if payment.input.get("beneficiary_name") in self.sanctioned:
             return "block"
@@ -187,15 +189,15 @@ class Ledger:
 
         if windows["device_payments_1h"] >= 4:
             return "decline"
-        if windows["card_frauds_90d"] >= 1 and payment.amount > 100:
+        if windows["card_frauds_90d"] >= 1 and converted > 100:
             return "decline"
 
-        if payment.account and windows["account_spend_24h"] + payment.reported_money[1] > self.spend_limit:
+        if payment.account and windows["account_spend_24h"] + converted > self.spend_limit:
             return "review"
         if payment.input["device_age_days"] < 7 and payment.amount > self.new_device_limit:
             return "review"
 
-        if windows["card_payments_30d"] == 0 and payment.amount > 300:
+        if windows["card_payments_30d"] == 0 and converted > 300:
             return "challenge"
         return "approve"
 

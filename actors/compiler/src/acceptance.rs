@@ -24,6 +24,7 @@ pub const HARMS: &[&str] = &[
     "hashes_unmatched",
     "legal_retention_shortened",
     "list_unread",
+    "minor_units_changed",
     "minor_units_unknown",
     "model_failed_tests",
     "model_untested",

@@ -64,18 +64,13 @@ impl Typed {
 }
 
 impl<'c, 'e> Checker<'c, 'e> {
-    /// Creates the checker of a text, whose tree is `root`.
-    pub(crate) fn new(
+    pub(crate) const fn new(
         builder: &'c mut ResourcesBuilder<'e>,
-        (text, root): (&'c str, &Node),
+        text: &'c str,
         path: &'c str,
         faults: &'c mut Faults,
     ) -> Self {
-        let reads = Vec::new();
-        let mut checker =
-            Self { builder, text, path, faults, reads, money: None, limit_money: None };
-        checker.limit_money = checker.money_of_limits(root);
-        checker
+        Self { builder, text, path, faults, reads: Vec::new(), money: None, limit_money: None }
     }
 
     pub(crate) fn add_fault(&mut self, code: Code, node: &Node, message: &str) {
@@ -223,9 +218,17 @@ impl<'c, 'e> Checker<'c, 'e> {
             }
         }
         let cost_units_max = cost::atom_max(&kind, &self.builder.built);
+
+        // Rules share an atom by its text, and only some of them convert their limits.
+        let mut text = node.to_string();
+        let currency = self.limit_money.as_ref().and_then(|money| money.currency_field());
+        if currency.is_some_and(|currency| reads.contains(&currency)) {
+            text.push_str(" in the reporting currency");
+        }
+
         let reads = reads.into_boxed_slice();
         let make = || Atom { kind, reads, cost_units_max, is_cached: false };
-        Condition::Atom(self.builder.atom(node.to_string(), make))
+        Condition::Atom(self.builder.atom(text, make))
     }
 
     /// Checks two nodes. If one is a literal, it takes the type of the other.

@@ -20,15 +20,15 @@ pub struct DerivedFacts {
     features: usize,
     /// The features that compute with a window over money, by their name in rules.
     money: Vec<(String, Arc<FlowMoney>)>,
-    /// The money of the window to whose condition the facts belong.
-    pub(crate) window_money: Option<Arc<FlowMoney>>,
+    /// Whether the facts are those of a window's condition.
+    pub(crate) is_of_window: bool,
 }
 
 impl DerivedFacts {
     /// Creates the facts from names and types in slot order.
     #[must_use]
     pub fn new(facts: Vec<(String, FieldType)>) -> Self {
-        Self { facts, features: 0, money: Vec::new(), window_money: None }
+        Self { facts, features: 0, money: Vec::new(), is_of_window: false }
     }
 
     /// Creates the facts of a flow: a float `scores.KEY` for each key, and for a classification

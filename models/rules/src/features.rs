@@ -136,6 +136,11 @@ impl FeatureSet {
         self.features.iter().any(|feature| feature.resources.converts_money)
     }
 
+    /// Returns the list and the text of each call of `listed`.
+    pub fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
+        self.features.iter().flat_map(|feature| &feature.resources.listed_calls)
+    }
+
     /// Returns the list and the field of each call of `listed`.
     pub fn listed_fields(&self) -> impl Iterator<Item = (&str, crate::Slot)> {
         self.features.iter().flat_map(|feature| feature.resources.listed_fields())
@@ -168,7 +173,8 @@ impl FeatureSet {
         for window in &self.windows {
             builder.window(WindowRead::clone(window));
         }
-        let mut checker = Checker::new(&mut builder, (text, &node), path, &mut faults);
+        let mut checker = Checker::new(&mut builder, text, path, &mut faults);
+        checker.convert_limits_of_feature(&node);
         let money = checker.money_of_windows(&node);
         let (body, slots) = (checker.check(&node, None), checker.reads);
         let resources = builder.finish().map_err(|more| faults.extend(more));

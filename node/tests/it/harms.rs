@@ -83,6 +83,10 @@ async fn an_int_that_a_window_converts_from_yen_must_say_whether_it_has_cents() 
     flow["record"]["minor_units"] = json!(true);
     let applied = send(&world, put("flow", "payout", &flow)).await;
     assert_eq!(applied.status, 200, "{}", applied.text);
+
+    flow["record"]["minor_units"].take();
+    flow["fields"]["amount"]["type"] = json!("decimal");
+    accept_refused(&world, put("flow", "payout", &flow), "minor_units_changed").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

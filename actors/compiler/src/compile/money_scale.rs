@@ -1,6 +1,8 @@
-//! The finding about an amount that may be in cents, although its flow does not say so.
+//! The findings about amounts whose unit is unclear: whole units or cents.
 
 use verdict_config::ObjectKind;
+use verdict_config::definition::FlowDefinition;
+use verdict_decisions::CompiledFlow;
 
 use super::Compiler;
 use crate::ObjectFinding;
@@ -23,7 +25,38 @@ impl Compiler<'_> {
                 let path = format!("fields.{name}");
                 findings.push(ObjectFinding::new(id.clone(), kind, path, message));
             }
+
+            let earlier = self.previous.and_then(|state| state.flows.get(id.name.as_str()));
+            let Some(earlier) = earlier.map(|served| served.flow.definition()) else { continue };
+            for name in find_rescaled(earlier, &served.flow) {
+                let message = format!(
+                    "{name} changes between whole units and cents, and its windows would read \
+                     earlier payments in the new unit. Accept this if the requests stay as they \
+                     were. Otherwise send the new amount in a field of its own until the windows \
+                     have filled"
+                );
+                let path = format!("fields.{name}");
+                findings.push(ObjectFinding::new(id.clone(), "minor_units_changed", path, message));
+            }
         }
         self.report.findings.extend(findings);
     }
+}
+
+/// Returns the fields of windows that get another unit. A first statement of the unit changes nothing.
+fn find_rescaled<'f>(earlier: &FlowDefinition, flow: &'f CompiledFlow) -> Vec<&'f str> {
+    let later = flow.definition();
+    let is_counted = |name: &&str| {
+        let slot = flow.schema().slot(name);
+        flow.windows().iter().any(|read| slot.is_some() && read.value_field == slot)
+    };
+    let is_rescaled = |name: &&str| {
+        let is_minor = |flow: &FlowDefinition| flow.currencies().of_field(name).is_minor();
+        earlier.fields.get(*name).is_some_and(|field| {
+            let has_other_type = field.field_type != later.fields[*name].field_type;
+            let was_stated = earlier.record.0.minor_units.is_some();
+            is_minor(earlier) != is_minor(later) && (has_other_type || was_stated)
+        })
+    };
+    later.money_fields().filter(is_counted).filter(is_rescaled).collect()
 }

@@ -122,6 +122,27 @@ fn a_guest_has_the_limit_of_a_customer() {
 }
 
 #[test]
+fn a_rule_with_a_count_has_its_limit_in_the_reporting_currency() {
+    let count = r#"window_count("10m", card)"#;
+    let world = declining(&format!("amount < 5 && {count} >= 8")).window(count, Value::Int(8));
+    assert_eq!(world.answer_to(payment(100, "JPY"))["outcome"], "decline");
+    assert_eq!(world.answer_to(payment(1_000, "JPY"))["outcome"], "approve");
+}
+
+#[test]
+fn two_rules_with_the_same_limit_keep_their_own_currencies() {
+    let rule =
+        |id, when: &str, outcome| json!({"id": id, "when": when, "then": {"outcome": outcome}});
+    let sent = rule("sent", "amount > 2000", "review");
+    let converted = rule("converted", &format!("amount > 2000 && {CALL} >= 0"), "decline");
+
+    for rules in [json!([sent, converted]), json!([converted, sent])] {
+        let world = world(rates()).rules("risk", rules).window(CALL, decimal("0"));
+        assert_eq!(world.answer_to(payment(3_000, "JPY"))["outcome"], "review");
+    }
+}
+
+#[test]
 fn an_amount_stays_as_sent_where_it_meets_no_limit_of_the_reporting_currency() {
     for when in ["amount == 3000", "amount > balance", r#"currency == "JPY" && amount > 2000"#] {
         let world = declining(&format!("{CALL} > 2000 || {when}")).window(CALL, decimal("0"));

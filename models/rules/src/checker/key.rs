@@ -73,7 +73,7 @@ pub(crate) fn compile_key_part(
     let environment = Environment { derived: &derived, windows: &[], money: None, ..*outer };
     let mut builder = ResourcesBuilder::new(&environment);
     let mut faults = Faults::new();
-    let mut checker = Checker::new(&mut builder, (text, node), path, &mut faults);
+    let mut checker = Checker::new(&mut builder, text, path, &mut faults);
     let body = checker.check(node, None);
     let mut fields = checker.reads;
     let resources = builder.finish()?;

@@ -9,7 +9,7 @@ use super::window::key_nodes;
 use super::{Checker, Typed};
 use crate::expression::{Term, Type};
 use crate::syntax::{Node, NodeKind, Operator};
-use crate::{FactNames, FlowMoney, Slot, WindowFunction};
+use crate::{FactNames, FlowMoney, Slot, WINDOW_PREFIX, WindowFunction};
 
 impl Checker<'_, '_> {
     /// Returns the money of the windows in the computation that a node begins or belongs to.
@@ -26,15 +26,28 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// Returns the money of a text that reads a window over money, or is a window's condition.
-    /// A text that names the currency tells currencies apart by itself.
-    pub(super) fn money_of_limits(&self, root: &Node) -> Option<Arc<FlowMoney>> {
-        let of_window = self.builder.environment.derived.window_money.clone();
-        let money =
-            of_window.or_else(|| root.walk().find_map(|node| self.money_of_windows(node)))?;
+    /// Takes the limits of a feature in the currency of its windows. Models have learnt the others as they are.
+    pub(crate) fn convert_limits_of_feature(&mut self, root: &Node) {
+        let money = root.walk().find_map(|node| self.money_of_windows(node));
+        self.convert_limits(root, money);
+    }
 
-        let currency = money.currency_field()?;
-        root.walk().all(|node| self.field_of(node) != Some(currency)).then_some(money)
+    /// Takes the limits of a velocity rule, or of a window's condition, in the reporting currency.
+    pub(crate) fn convert_limits_of_rule(&mut self, root: &Node) {
+        let environment = self.builder.environment;
+        let has_window = environment.derived.is_of_window || root.walk().any(is_window);
+        let of_flow = environment.money.filter(|_| has_window).cloned();
+
+        let money = root.walk().find_map(|node| self.money_of_windows(node));
+        self.convert_limits(root, money.or(of_flow));
+    }
+
+    /// A text that names the currency tells currencies apart by itself.
+    fn convert_limits(&mut self, root: &Node, money: Option<Arc<FlowMoney>>) {
+        self.limit_money = money.filter(|money| {
+            let currency = money.currency_field();
+            currency.is_some() && root.walk().all(|node| self.field_of(node) != currency)
+        });
     }
 
     /// Returns whether a comparison has only amounts and limits. A round amount is round as it was sent,
@@ -118,6 +131,14 @@ impl Checker<'_, '_> {
         self.reads.extend(money.currency_field());
         self.builder.built.converts_money = true;
         Typed::Term(Term::Converted(slot, of, money), of)
+    }
+}
+
+fn is_window(node: &Node) -> bool {
+    match &node.kind {
+        NodeKind::Name(name) => name.starts_with(WINDOW_PREFIX),
+        NodeKind::Call(name, _) => name.starts_with("window_"),
+        _ => false,
     }
 }
 

@@ -154,7 +154,8 @@ fn check_when(
             return None;
         }
     };
-    let mut checker = Checker::new(builder, (text, &node), path, faults);
+    let mut checker = Checker::new(builder, text, path, faults);
+    checker.convert_limits_of_rule(&node);
     let mut parts = Vec::new();
     conjuncts(&node, &mut parts);
     let checked: Vec<Option<CompiledClause>> = parts

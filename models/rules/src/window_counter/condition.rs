@@ -55,7 +55,7 @@ impl WindowCondition {
         }
         let facts = [OUTCOME, LABEL].map(|name| (name.to_owned(), FieldType::Symbol));
         let mut derived = DerivedFacts::new(facts.into());
-        derived.window_money = money.cloned();
+        derived.is_of_window = true;
         let environment = Environment {
             money,
             schema: context.counted,

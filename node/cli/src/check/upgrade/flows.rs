@@ -179,6 +179,12 @@ impl Notes<'_> {
     }
 
     fn add_money_windows(&mut self, id: &ObjectId, flow: &CompiledFlow) {
+        if flow.converts_money() {
+            let message = "in each rule with a window, and in a window's `where`, a limit on money is \
+                           now in the reporting currency. Check those that mean another one";
+            self.add(id, "record", message);
+        }
+
         for read in flow.windows() {
             let Some(money) = &read.money else { continue };
             let change = match &money.currencies().reporting {
