@@ -22,6 +22,7 @@ const CALLS = [
   'lookup("table", "column", key)',
   "network(ip)",
   "email_domain(email)",
+  "converted(amount)",
   "substring(text, 0, 6)",
   "has(field)",
   "size(text)",
