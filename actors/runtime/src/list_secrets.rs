@@ -5,17 +5,18 @@
 
 mod addresses;
 mod lookup;
+mod remarks;
 mod scan;
 #[cfg(test)]
 mod tests;
 mod unmatched;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use verdict_compiler::{CatalogueObjects, ComparedField, ListReaders, ObjectFinding};
 use verdict_config::definition::{ListDefinition, ListEntry, ListKey, ListPatch, ListRows};
 use verdict_config::matching::{self, Subject};
-use verdict_config::{Code, Fault, Faults, FromText, ObjectKind, personal};
+use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_rules::lists::CodeList;
 
@@ -23,10 +24,8 @@ pub use self::scan::ClearValueScan;
 pub(crate) use self::unmatched::find_unmatched_hashes;
 use crate::aliases::{Aliases, UNIT};
 
-/// The signs around a value in a sentence.
-const PUNCTUATION: [char; 10] = ['.', ',', ':', ';', '!', '?', '(', ')', '"', '\''];
-/// The most words of a reason that are compared with a list.
-const WORDS_MAX: usize = 256;
+/// The most different texts of a patch whose words are compared with the rows.
+const COMPARED_TEXTS_MAX: usize = 256;
 
 /// The stored forms of the values of one list.
 pub struct ListSecrets<'a> {
@@ -151,7 +150,7 @@ impl<'a> ListSecrets<'a> {
         why: &mut String,
     ) -> Result<Option<Vec<ListEntry>>, (usize, &'static str)> {
         let mut stored = Vec::new();
-        let mut has_changed = false;
+        let mut hidden = HashSet::new();
         for (position, mut entry) in entries.enumerate() {
             let hashes = self.replace(&entry.value).map_err(|cause| (position, cause))?;
             if hashes.is_empty() || is_exempt(&entry.value) {
@@ -159,16 +158,22 @@ impl<'a> ListSecrets<'a> {
                 continue;
             }
 
-            has_changed = true;
-            for text in entry.qualifiers.values_mut() {
-                ListEntry::hide_value(text, &entry.value);
-            }
-            for remark in entry.comment.iter_mut().chain([&mut *why]) {
-                hide_in_remark(remark, &entry.value);
-            }
+            let value = entry.value.clone();
+            remarks::of(&mut entry)
+                .chain([&mut *why])
+                .for_each(|text| remarks::hide_value(text, &value));
+            hidden.insert(value.trim().to_lowercase());
             stored.extend(hashes.into_iter().map(|value| ListEntry { value, ..entry.clone() }));
         }
-        Ok(has_changed.then_some(stored))
+        if hidden.is_empty() {
+            return Ok(None);
+        }
+
+        // One comment often names all cards of a change.
+        for text in stored.iter_mut().flat_map(remarks::of) {
+            remarks::hide_words(text, |word| hidden.contains(&word.to_lowercase()));
+        }
+        Ok(Some(stored))
     }
 
     /// Returns the body of a put with hashes, or `None` if it stays.
@@ -181,19 +186,32 @@ impl<'a> ListSecrets<'a> {
         Ok(hashed.and_then(|list| serde_json::to_vec(&list).ok()))
     }
 
-    /// Hides the words of a reason that rows have as hashes. The removal of a row names no value.
-    fn hide_listed_words(&self, why: &mut String, rows: &ListRows) {
-        if !self.is_hashed {
-            return;
-        }
+    /// Hides in the texts of a patch the values of earlier rows. The removal of a row names no value.
+    fn hide_listed_words(&self, patch: &mut ListPatch, rows: &ListRows, why: &mut String) {
+        let is_listed = |word: &str| {
+            self.is_hashed
+                && self.hash(word).iter().any(|hash| rows.with_value(hash).next().is_some())
+        };
 
-        let words = why.split_whitespace().map(|word| word.trim_matches(PUNCTUATION));
-        let is_listed =
-            |word: &&str| self.hash(word).iter().any(|hash| rows.with_value(hash).next().is_some());
-        let listed: Vec<String> =
-            words.take(WORDS_MAX).filter(is_listed).map(str::to_owned).collect();
-        for word in &listed {
-            ListEntry::hide_value(why, word);
+        // `name_match` reads the columns of a list without hashes.
+        let texts = patch.add.iter_mut().flat_map(|entry| {
+            let count =
+                if self.is_hashed { usize::MAX } else { usize::from(entry.comment.is_some()) };
+            remarks::of(entry).take(count)
+        });
+
+        // A hash for each word is expensive, and the entries of a long patch share their comment.
+        let mut cleaned: HashMap<String, String> = HashMap::new();
+        for text in std::iter::once(why).chain(texts) {
+            if let Some(known) = cleaned.get(text) {
+                text.clone_from(known);
+            } else if cleaned.len() < COMPARED_TEXTS_MAX {
+                let written = text.clone();
+                remarks::hide_words(text, is_listed);
+                cleaned.insert(written, text.clone());
+            } else {
+                remarks::hide_words(text, |_| false);
+            }
         }
     }
 
@@ -211,9 +229,7 @@ impl<'a> ListSecrets<'a> {
             patch.add = added;
         }
         if !list.is_published() {
-            let comments = patch.add.iter_mut().filter_map(|entry| entry.comment.as_mut());
-            comments.chain([&mut *why]).for_each(hide_personal_values);
-            self.hide_listed_words(why, rows);
+            self.hide_listed_words(patch, rows, why);
         }
         if patch.remove.is_empty() {
             return Ok(());
@@ -229,7 +245,7 @@ impl<'a> ListSecrets<'a> {
             }
 
             if values.iter().any(|value| value != text) {
-                hide_in_remark(why, text);
+                remarks::hide_value(why, text);
             }
             if values.is_empty() {
                 values.insert(text.clone());
@@ -238,18 +254,6 @@ impl<'a> ListSecrets<'a> {
         }
         patch.remove = removed;
         Ok(())
-    }
-}
-
-/// Hides a value in a comment or a reason. People write a card number there in other spellings too.
-fn hide_in_remark(remark: &mut String, value: &str) {
-    ListEntry::hide_value(remark, value);
-    hide_personal_values(remark);
-}
-
-fn hide_personal_values(remark: &mut String) {
-    if personal::is_in_text(&*remark) {
-        *remark = personal::redact(remark);
     }
 }
 

@@ -93,6 +93,20 @@ fn the_reason_for_removing_a_row_loses_its_value() {
 }
 
 #[test]
+fn comments_and_columns_lose_the_other_values_of_a_change() {
+    let catalogue = shop("listed('blocked', email)", &[]);
+    let entry = |value| json!({ "value": value, "comment": "tok_a and TOK_B", "qualifiers": { "mail": ANNA } });
+    let entries = json!(["tok_a", "tok_b"].map(entry));
+
+    let added = patch(&json!({ "add": entries }));
+    for change in [added, put(ObjectKind::List, "blocked", &json!({ "entries": entries }))] {
+        let stored = store(&catalogue, "w", change).unwrap().1.to_string();
+        assert!(stored.contains("*** and ***"), "{stored}");
+        assert!(!stored.to_lowercase().contains("tok_") && !stored.contains(ANNA), "{stored}");
+    }
+}
+
+#[test]
 fn a_put_keeps_domains_samples_and_names_readable() {
     let values = [" Anna@Example.com", "example.org", "sample@example.com"];
     let stored_values = |when| {
