@@ -184,6 +184,11 @@ pub(super) fn describe_mistake(entry: &str, is_among_addresses: bool) -> Option<
         return Some("write a network such as `203.0.113.0/24` or `203.0.113.*`");
     }
 
+    // A spreadsheet reads `192.168.100.200` as a number with separators of thousands.
+    if is_among_addresses && (11..=12).contains(&entry.len()) && is_digits(entry) {
+        return Some("a spreadsheet has removed its points: format the column as text");
+    }
+
     let is_sign = |letter: char| ".:/*-,; ".contains(letter);
     let is_like_v4 = entry.contains('.')
         && entry.chars().all(|letter| letter.is_ascii_digit() || letter == 'x' || is_sign(letter));

@@ -140,6 +140,7 @@ fn mistakes_depend_on_the_subject() {
     for (entry, subject) in [
         ("203.0.113.256", Subject::Address),
         ("203.0.113", Subject::Address),
+        ("192168100200", Subject::Address),
         ("2001:db8:::1", Subject::Address),
         ("411199-411100", Subject::Bin),
         ("4111*", Subject::Bin),
