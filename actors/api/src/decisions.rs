@@ -222,7 +222,7 @@ pub struct ExportedDecision {
     /// the export takes them. Absent if the input hides a value.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub list_results: Map<String, Json>,
-    /// A hash of each list that people have edited, and of each call of `listed` that these results cover.
+    /// A hash of each list that people have edited, and of each call on it that these results cover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub list_ids: Vec<String>,
     /// The types that JSON does not show, by name: `decimal`, `time`, and `int` or `float` of a field.

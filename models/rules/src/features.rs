@@ -136,9 +136,9 @@ impl FeatureSet {
         self.features.iter().any(|feature| feature.resources.converts_money)
     }
 
-    /// Returns the list and the text of each call of `listed`.
-    pub fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
-        self.features.iter().flat_map(|feature| &feature.resources.listed_calls)
+    /// Returns the list and the text of each call on a list.
+    pub fn list_calls(&self) -> impl Iterator<Item = &(String, String)> {
+        self.features.iter().flat_map(|feature| &feature.resources.list_calls)
     }
 
     /// Returns the list and the field of each call of `listed`.

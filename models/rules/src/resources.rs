@@ -62,8 +62,8 @@ pub(crate) struct Resources {
     pub(crate) name_calls: Vec<NameCall>,
     pub(crate) lookup_tables: Vec<(Arc<str>, LookupTable)>,
     pub(crate) converts_money: bool,
-    /// The list and the canonical text of each call of `listed`.
-    pub(crate) listed_calls: BTreeSet<(String, String)>,
+    /// The list and the canonical text of each call on a list.
+    pub(crate) list_calls: BTreeSet<(String, String)>,
 }
 
 impl Resources {

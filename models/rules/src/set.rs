@@ -43,9 +43,9 @@ impl CompiledRuleSet {
         self.resources.converts_money
     }
 
-    /// Returns the list and the text of each call of `listed`.
-    pub fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
-        self.resources.listed_calls.iter()
+    /// Returns the list and the text of each call on a list.
+    pub fn list_calls(&self) -> impl Iterator<Item = &(String, String)> {
+        self.resources.list_calls.iter()
     }
 
     /// Returns the ways in which the set reads lists.

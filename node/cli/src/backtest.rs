@@ -135,12 +135,8 @@ fn run_on_file(
     let label = draft.label.as_ref().or(base_label);
     let files = arguments.history.described(Some(catalogue), flow, output)?;
     let history = files.open(&both, &draft.flow.key_fields(), label, output)?;
-    let mut sides = std::iter::once(&draft).chain(&base);
-    if let Some(call) = sides.find_map(|side| history.find_unrecorded_call(&side.flow)) {
-        return Err(Failure::new(format!(
-            "{call} needs the entries that people have added, and some decisions of the export did \
-             not look them up: leave out --data, so that the cluster runs the backtest"
-        )));
+    for side in std::iter::once(&draft).chain(&base) {
+        side.check_lists_of_export(&history)?;
     }
 
     let base_timeline = base.as_ref().map(|base| base.timeline(&history, output));

@@ -3,6 +3,7 @@
 mod notes;
 pub(crate) mod saved;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -149,6 +150,29 @@ impl FolderFlow {
         })
     }
 
+    fn hashed_lists(&self) -> BTreeSet<&str> {
+        let readers = self.flow.list_readers().filter(|reader| reader.needs_secret());
+        readers.map(|reader| reader.list).collect()
+    }
+
+    /// Refuses an export whose decisions met entries of lists that this flow cannot see offline.
+    pub(crate) fn check_lists_of_export(&self, history: &History) -> Result<(), Failure> {
+        let hashed = self.hashed_lists().pop_first().filter(|_| history.is_export());
+        let cause = match (history.find_unrecorded_call(&self.flow), hashed) {
+            (Some(call), _) => format!(
+                "{call} needs the entries that people have added, and the export has them only for \
+                 the same call on the same list file"
+            ),
+            (None, Some(list)) => {
+                format!("the hashes in the list {list} match only in their cluster")
+            }
+            (None, None) => return Ok(()),
+        };
+        Err(Failure::new(format!(
+            "{cause}: leave out --data, so that the cluster runs the backtest"
+        )))
+    }
+
     /// Returns empty windows for a history, and names those that its files cannot fill.
     pub fn timeline(&self, history: &History, output: &Output) -> Timeline {
         let (flow, knowledge) = (&self.flow, history.knowledge());
@@ -174,11 +198,10 @@ impl FolderFlow {
             ));
         }
 
-        if let Some(reader) = flow.list_readers().find(|reader| reader.needs_secret()) {
+        for list in self.hashed_lists() {
             output.warn(format!(
-                "The hashes in the list {} match only in their cluster. Use the clear CSV, or the \
-                 cluster's records: leave out --data.",
-                reader.list
+                "The hashes in the list {list} match only in their cluster. Use the clear CSV, or the \
+                 cluster's records: leave out --data."
             ));
         }
 

@@ -345,7 +345,7 @@ impl History {
             .collect()
     }
 
-    /// Returns a call of `listed` that needs people's entries, which some records of an export lack.
+    /// Returns a call on a list that needs people's entries, which some records of an export lack.
     #[must_use]
     pub fn find_unrecorded_call<'f>(&self, flow: &'f CompiledFlow) -> Option<&'f str> {
         self.list_ids.iter().find_map(|ids| flow.find_unrecorded_call(ids))

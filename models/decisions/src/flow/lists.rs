@@ -12,8 +12,8 @@ use verdict_rules::list_edits::{ListEdits, ListHistory, ListReader};
 use super::CompiledFlow;
 use crate::DecisionRecord;
 
-fn list_id(text: &str) -> String {
-    let digest = Sha256::digest(text);
+fn list_id(bytes: &[u8]) -> String {
+    let digest = Sha256::digest(bytes);
     format!("{:08x}", u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]]))
 }
 
@@ -31,24 +31,35 @@ impl CompiledFlow {
         of_rules.chain(self.features.list_readers()).chain(of_conditions)
     }
 
-    fn listed_calls(&self) -> impl Iterator<Item = &(String, String)> {
+    fn list_calls(&self) -> impl Iterator<Item = &(String, String)> {
         let sets = self.sets.iter().chain(&self.segments);
-        sets.flat_map(|set| set.compiled.listed_calls()).chain(self.features.listed_calls())
+        sets.flat_map(|set| set.compiled.list_calls()).chain(self.features.list_calls())
     }
 
-    /// Returns a hash of each list that people have edited, and of this flow's calls of `listed` on these.
+    /// Returns the list, the text and a hash of each call on a list. The hash covers the list's own entries.
+    fn hashed_calls(&self) -> impl Iterator<Item = (&str, &str, String)> {
+        self.list_calls().map(|(list, call)| {
+            let reader = self.list_readers().find(|reader| reader.list == list);
+            let content = reader.map(|reader| reader.content()).unwrap_or_default();
+            (list.as_str(), call.as_str(), list_id(&[call.as_bytes(), &content].concat()))
+        })
+    }
+
+    /// Returns a hash of each list that people have edited, and of this flow's calls on these.
     /// They tell a reader of an export which calls its records can answer.
     #[must_use]
     pub fn list_ids(&self, edits: &ListEdits) -> BTreeSet<String> {
-        let calls = self.listed_calls().filter(|(list, _)| edits.rows(list).is_some());
-        edits.names().chain(calls.map(|(_, call)| call.as_str())).map(list_id).collect()
+        let calls = self.hashed_calls().filter(|(list, ..)| edits.rows(list).is_some());
+        let lists = edits.names().map(|list| list_id(list.as_bytes()));
+        lists.chain(calls.map(|(.., id)| id)).collect()
     }
 
-    /// Returns a call of `listed` that needs people's entries, which a record with these ids lacks.
+    /// Returns a call that needs people's entries, which a record with these ids cannot answer.
     #[must_use]
     pub fn find_unrecorded_call(&self, ids: &BTreeSet<String>) -> Option<&str> {
-        let mut calls = self.listed_calls().filter(|(list, _)| ids.contains(&list_id(list)));
-        calls.find(|(_, call)| !ids.contains(&list_id(call))).map(|(_, call)| call.as_str())
+        let mut calls =
+            self.hashed_calls().filter(|(list, ..)| ids.contains(&list_id(list.as_bytes())));
+        calls.find(|(.., id)| !ids.contains(id)).map(|(_, call, _)| call)
     }
 
     fn window_list_readers(&self) -> impl Iterator<Item = ListReader<'_>> {

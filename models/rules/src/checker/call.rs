@@ -67,6 +67,13 @@ impl Checker<'_, '_> {
         if let Some(math) = math::find(name, arguments.len()) {
             return self.math(math, arguments);
         }
+        if let ("listed" | "keywords" | "known_share" | "name_match", [list, ..]) =
+            (name, arguments)
+            && let NodeKind::Text(list) = &list.kind
+        {
+            self.builder.built.list_calls.insert((list.to_string(), node.to_string()));
+        }
+
         match (name, arguments) {
             ("has", [fact]) => self.has(node, fact),
             ("contains", [text, part]) => self.search(node, Search::Contains, text, part),
@@ -364,7 +371,6 @@ impl Checker<'_, '_> {
         let Some(id) = self.builder.code_list(name, slot) else {
             return self.add_unknown_list(list, name);
         };
-        self.builder.built.listed_calls.insert((name.to_owned(), node.to_string()));
         let kind = match subject? {
             Ok(field) => AtomKind::Listed { list: id?, field },
             Err(text) => AtomKind::ListedText { list: id?, text },

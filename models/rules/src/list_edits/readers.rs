@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use verdict_config::definition::ListDefinition;
-use verdict_config::{Code, Fault, Faults};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults};
 
 use super::ListEdits;
 use super::indexes::build_keywords;
@@ -34,6 +34,13 @@ impl ListReader<'_> {
     #[must_use]
     pub fn needs_secret(&self) -> bool {
         matches!(self.function, Function::Listed(codes) if codes.has_secret_hashes())
+    }
+
+    /// Returns bytes that differ if the list's own entries do.
+    #[must_use]
+    pub fn content(&self) -> Vec<u8> {
+        let whole = || serde_json::to_vec(&self.value.entries).unwrap_or_default();
+        self.value.digest(EvaluationVersion::CURRENT).unwrap_or_else(whole)
     }
 
     /// Returns whether two readers need the same index.

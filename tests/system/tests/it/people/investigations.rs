@@ -83,11 +83,17 @@ fn a_backtest_of_an_export_has_the_blocks_of_its_time_and_a_viewer_gets_no_hash_
 
     let mut set = rules(100);
     set["rules"][1]["when"] = r#"listed("cards", card.lower())"#.into();
-    team.put(&[put("rule_set", "limits", &set)]);
-    team.text("operator", "export live");
-    let refused = crate::commands::run(folder, "operator", &Vec::from_iter(command.split(' ')));
-    assert!(!refused.status.success());
-    assert!(format!("{refused:?}").contains("did not look them up"), "{refused:?}");
+    let other_entries = json!({ "entries": [{ "value": "example.org" }] });
+    for changes in [
+        vec![put("rule_set", "limits", &set)],
+        vec![put("rule_set", "limits", &rules(100)), put("list", "cards", &other_entries)],
+    ] {
+        team.put_accepting(&changes, &["withdrawn_challenger"]);
+        team.text("operator", "export live");
+        let refused = crate::commands::run(folder, "operator", &Vec::from_iter(command.split(' ')));
+        assert!(!refused.status.success());
+        assert!(format!("{refused:?}").contains("only for the same call"), "{refused:?}");
+    }
 }
 
 #[test]
