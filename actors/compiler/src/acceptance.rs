@@ -23,6 +23,7 @@ pub const HARMS: &[&str] = &[
     "harm_proven",
     "hashes_unmatched",
     "legal_retention_shortened",
+    "limit_currency",
     "list_unread",
     "minor_units_changed",
     "minor_units_unknown",

@@ -241,7 +241,7 @@ impl Backtest {
             base.measure(case, compared.base.as_ref(), seen);
             self.totals.prove(case, compared, seen, base.timeline.flow().content_hash());
         }
-        self.totals.add(case, compared, seen, sessions);
+        self.totals.add(&self.plan, case, compared, seen, sessions);
     }
 
     /// Returns the windows of the draft, and then those of the base.

@@ -568,4 +568,17 @@ fn currencies_are_converted_or_kept_apart() {
     assert_eq!(stopped(&converted), json!({"EUR": 20.0, "JPY": 4000.0}));
     assert_eq!((converted.total.amount, converted.currency.as_deref()), (20.0, Some("EUR")));
     assert!(has_note(&converted, "no rate for the currencies JPY"));
+
+    let all_rates = json!({"reporting_currency": "EUR", "rates": {"USD": 0.5, "JPY": 0.005}});
+    let ranges = run_currencies(&all_rates, &json!({"segments": ["amount"]})).segments;
+    assert_eq!(Vec::from_iter(ranges.iter().map(|range| &range.value)), ["10 to below 100"]);
+}
+
+#[test]
+fn both_sides_must_have_the_amount_in_one_unit() {
+    let side = |record| timeline(json!([]), json!({"record": record}));
+    let sides = (side(json!({"minor_units": true})), Some(side(json!({}))));
+
+    let fault = Backtest::new(sides.0, sides.1, Default::default()).unwrap_err();
+    assert!(fault.message.contains("minor_units"), "{fault:?}");
 }

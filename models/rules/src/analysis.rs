@@ -1,5 +1,6 @@
 //! Static analysis of a compiled rule set. It finds rules that are valid and probably wrong.
 
+mod limit_currency;
 mod never_equal;
 mod region;
 
@@ -33,6 +34,9 @@ pub(crate) fn analyse(definition: &RuleSetDefinition, set: &CompiledRuleSet) -> 
         // A bare `true` or `false` says what its author means.
         let is_literal = matches!(rule.when.as_deref().map(str::trim), Some("true" | "false"));
         findings.extend(never_equal::find_comparisons(at, rule, body, set));
+        let in_doubt = limit_currency::describe(body, &set.resources);
+        findings
+            .extend(in_doubt.map(|text| rule_finding(FindingKind::LimitCurrency, at, rule, text)));
         let arms = arms_of(body.clauses.iter().map(|clause| &clause.condition));
         let mut regions: Vec<Region> =
             arms.iter().map(|arm| Region::of(arm, &set.resources, &set.schema)).collect();

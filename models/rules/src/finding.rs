@@ -33,6 +33,8 @@ pub enum FindingKind {
     /// A computed value is compared with a literal that it can never equal: a text in lower case
     /// with capitals, the month with 12.
     NeverEqual,
+    /// A rule for one currency has a limit in the reporting currency.
+    LimitCurrency,
 }
 
 /// A finding about a rule set.

@@ -87,6 +87,22 @@ async fn an_int_that_a_window_converts_from_yen_must_say_whether_it_has_cents() 
     flow["record"]["minor_units"].take();
     flow["fields"]["amount"]["type"] = json!("decimal");
     accept_refused(&world, put("flow", "payout", &flow), "minor_units_changed").await;
+    flow["record"]["minor_units"] = json!(true);
+    accept_refused(&world, put("flow", "payout", &flow), "minor_units_changed").await;
+
+    flow["rules"] = json!(["payout"]);
+    for (code, is_refused) in [("JPY", true), ("EUR", false)] {
+        let when = format!("currency == '{code}' && windows.paid + amount > 300000");
+        let rule = json!({ "id": "limit", "when": when, "then": { "outcome": "decline" } });
+        let rules = json!({ "rule_set": "payout", "flow": "payout", "rules": [rule] });
+        let mut request = put("rule_set", "payout", &rules);
+        request["changes"] =
+            json!([request["changes"][0], put("flow", "payout", &flow)["changes"][0]]);
+
+        let reply = send(&world, request).await;
+        assert_eq!(reply.text.contains("limit_currency: "), is_refused, "{}", reply.text);
+        assert_eq!(reply.status != 200, is_refused, "{}", reply.text);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! The findings about amounts whose unit is unclear: whole units or cents.
 
-use verdict_config::ObjectKind;
 use verdict_config::definition::FlowDefinition;
+use verdict_config::{FieldType, ObjectKind};
 use verdict_decisions::CompiledFlow;
 
 use super::Compiler;
@@ -32,8 +32,8 @@ impl Compiler<'_> {
                 let message = format!(
                     "{name} changes between whole units and cents, and its windows would read \
                      earlier payments in the new unit. Accept this if the requests stay as they \
-                     were. Otherwise send the new amount in a field of its own until the windows \
-                     have filled"
+                     were. Otherwise leave `minor_units` as it is, and send cents in a new field \
+                     such as {name}_cents, whose windows must fill before rules rely on them"
                 );
                 let path = format!("fields.{name}");
                 findings.push(ObjectFinding::new(id.clone(), "minor_units_changed", path, message));
@@ -43,7 +43,7 @@ impl Compiler<'_> {
     }
 }
 
-/// Returns the fields of windows that get another unit. A first statement of the unit changes nothing.
+/// Returns the fields of windows that get another unit. The first statement about an int is no change.
 fn find_rescaled<'f>(earlier: &FlowDefinition, flow: &'f CompiledFlow) -> Vec<&'f str> {
     let later = flow.definition();
     let is_counted = |name: &&str| {
@@ -53,9 +53,10 @@ fn find_rescaled<'f>(earlier: &FlowDefinition, flow: &'f CompiledFlow) -> Vec<&'
     let is_rescaled = |name: &&str| {
         let is_minor = |flow: &FlowDefinition| flow.currencies().of_field(name).is_minor();
         earlier.fields.get(*name).is_some_and(|field| {
-            let has_other_type = field.field_type != later.fields[*name].field_type;
-            let was_stated = earlier.record.0.minor_units.is_some();
-            is_minor(earlier) != is_minor(later) && (has_other_type || was_stated)
+            let stays_int =
+                [field, &later.fields[*name]].map(|field| field.field_type) == [FieldType::Int; 2];
+            let is_first_statement = stays_int && earlier.record.0.minor_units.is_none();
+            is_minor(earlier) != is_minor(later) && !is_first_statement
         })
     };
     later.money_fields().filter(is_counted).filter(is_rescaled).collect()

@@ -137,6 +137,7 @@ impl Plan {
             }
         };
         let currencies = currencies.of_field(money.as_deref().unwrap_or_default());
+        money.iter().try_for_each(|name| check_same_unit(flows, name))?;
 
         if segments.len() > SEGMENT_COLUMNS_MAX {
             let message = format!("segment by at most {SEGMENT_COLUMNS_MAX} columns");
@@ -170,6 +171,21 @@ impl Plan {
         let amount = value_of(sessions, self.money.as_ref()?)?.as_f64()?;
         Some(amount.clamp(-MONEY_MAX, MONEY_MAX))
     }
+}
+
+/// Both sides read the same past amounts, so one of them would misread these.
+fn check_same_unit(flows: &[&CompiledFlow], money: &str) -> Result<(), Fault> {
+    let readers = flows.iter().filter(|flow| flow.schema().slot(money).is_some());
+    let units: Vec<bool> =
+        readers.map(|flow| flow.definition().currencies().of_field(money).is_minor()).collect();
+    if units.contains(&true) && units.contains(&false) {
+        let message = format!(
+            "one side takes {money} in cents and the other in whole units: give both the same \
+             `record.minor_units`"
+        );
+        return Err(Fault::new(Code::InvalidValue, "money", message));
+    }
+    Ok(())
 }
 
 /// Returns the value of a column from the first side that has one.

@@ -32,9 +32,9 @@ enum Key {
 }
 
 impl Key {
-    fn of(value: Option<&Value>, is_money: bool) -> Self {
+    fn of(value: Option<&Value>) -> Self {
         let Some(value) = value else { return Self::Unknown };
-        let number = value.as_f64().filter(|_| is_money || !matches!(value, Value::Int(_)));
+        let number = value.as_f64().filter(|_| !matches!(value, Value::Int(_)));
         let text = |text: &str| {
             let shown = if verdict_config::personal::is_in_text(text) { REDACTED } else { text };
             Self::Text(shown.chars().take(CHARACTERS_MAX).collect())
@@ -87,9 +87,14 @@ impl Segments {
         Self { columns: plan.segments.iter().map(column).collect(), are_named: plan.names_segments }
     }
 
-    pub fn add(&mut self, sessions: &[&Session], seen: Observation) {
+    /// Counts a decision. The ranges of money are in the currency of the report.
+    pub fn add(&mut self, plan: &Plan, sessions: &[&Session], seen: Observation) {
+        let convert = |amount| plan.currencies.convert(amount, &plan.currency_of(sessions)).amount;
         for column in &mut self.columns {
-            let key = Key::of(value_of(sessions, &column.name), column.is_money);
+            let key = match column.is_money {
+                true => Key::of(plan.amount_of(sessions).map(convert).map(Value::Float).as_ref()),
+                false => Key::of(value_of(sessions, &column.name)),
+            };
             let segment = column.segment(key);
             segment.tally.add(seen);
             segment.changed += u64::from(seen.from != seen.to);

@@ -129,6 +129,7 @@ impl Totals {
 
     pub fn add(
         &mut self,
+        plan: &Plan,
         case: &Case<'_>,
         compared: &Compared,
         seen: Observation,
@@ -141,7 +142,7 @@ impl Totals {
         if seen.from == Disposition::Review || seen.to == Disposition::Review {
             *self.reviews.entry((day_of(at), pair)).or_default() += 1;
         }
-        self.segments.add(sessions, seen);
+        self.segments.add(plan, sessions, seen);
         // The base's unit is the one by which the history drew its control group.
         let unit = sessions.iter().rev().find_map(|session| session.unit());
         self.declines.add(case, seen, unit.unwrap_or(&case.past.id));
