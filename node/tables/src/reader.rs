@@ -66,7 +66,7 @@ impl TableReader {
             return Self::from_stream(file, name, options, progress);
         }
         let mut notes = Vec::new();
-        let text = unpack::unpack(file, options, &mut notes);
+        let text = unpack::unpack(file, options.sheet.as_deref(), options.encoding, &mut notes);
         let text = text.map_err(|fault| in_file(fault, name))?;
         let (file, is_json) = (Arc::new(text.file), text.is_json);
         let placed = |faults: Vec<CsvFault>| -> Faults {

@@ -7,7 +7,7 @@ use encoding_rs::{Encoding, UTF_8};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use verdict_values::{Code, Fault};
 
-use crate::{ReadOptions, json, parquet_files, spreadsheet, unreadable};
+use crate::{json, parquet_files, spreadsheet, unreadable};
 
 /// A packed file may grow to this many times its size, or to [`UNPACKED_BYTES_FREE`] if that is more.
 const GROWTH_MAX: u64 = 200;
@@ -78,10 +78,10 @@ fn head(mut file: &File) -> Result<Vec<u8>, Fault> {
 /// Recognises the format by the content.
 pub fn unpack(
     mut file: File,
-    options: &ReadOptions,
+    sheet: Option<&str>,
+    encoding: Option<&'static Encoding>,
     notes: &mut Vec<String>,
 ) -> Result<Text, Fault> {
-    let sheet = options.sheet.as_deref();
     let bytes = file.metadata().map_err(unreadable)?.len();
     let limit = bytes.saturating_mul(GROWTH_MAX).clamp(UNPACKED_BYTES_FREE, BYTES_MAX);
     if head(&file)?.starts_with(b"\x1f\x8b") {
@@ -104,7 +104,7 @@ pub fn unpack(
         })?;
         return Ok(Text { file, is_json: true });
     }
-    let file = decode(file, options.encoding)?;
+    let file = decode(file, encoding)?;
     let start = head(&file)?;
     let text = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&start);
     let mark = (start.len() - text.len()) as u64;

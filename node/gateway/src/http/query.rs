@@ -229,7 +229,7 @@ pub(super) fn read_segment(text: &str) -> HandlerResult<String> {
         .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
 }
 
-/// Decodes `%41` and `+`. Returns `None` if the result is not UTF-8.
+/// Decodes `%41` and `+`. Returns `None` if an escape is invalid or the result is not UTF-8.
 #[must_use]
 fn decode(text: &str) -> Option<String> {
     decode_segment(&text.replace('+', " "))
@@ -238,6 +238,11 @@ fn decode(text: &str) -> Option<String> {
 /// Decodes `%41` in a path segment, where `+` is a literal character.
 #[must_use]
 pub(super) fn decode_segment(text: &str) -> Option<String> {
+    // The library keeps a cut escape as text, and a search would then find nothing without an error.
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
+    }
     Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
