@@ -33,7 +33,7 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Description, Faults> {
 
     let locate = |fault: Fault| {
         let (line, column) =
-            YamlPositions::parse(&text).map_or((1, 1), |positions| positions.find(&fault.path));
+            YamlPositions::parse(text).map_or((1, 1), |positions| positions.find(&fault.path));
         vec![fault.at(file, line, column)]
     };
     let description: Description = serde_path_to_error::deserialize(document).map_err(|error| {
