@@ -24,8 +24,8 @@ pub use self::scan::ClearValueScan;
 pub(crate) use self::unmatched::find_unmatched_hashes;
 use crate::aliases::{Aliases, UNIT};
 
-/// The most different texts of a patch whose words are compared with the rows.
-const COMPARED_TEXTS_MAX: usize = 256;
+/// The most different words of a patch that are compared with the list. Each costs a hash.
+const COMPARED_WORDS_MAX: usize = 4_096;
 
 /// The stored forms of the values of one list.
 pub struct ListSecrets<'a> {
@@ -186,33 +186,57 @@ impl<'a> ListSecrets<'a> {
         Ok(hashed.and_then(|list| serde_json::to_vec(&list).ok()))
     }
 
-    /// Hides in the texts of a patch the values of earlier rows. The removal of a row names no value.
-    fn hide_listed_words(&self, patch: &mut ListPatch, rows: &ListRows, why: &mut String) {
-        let is_listed = |word: &str| {
-            self.is_hashed
-                && self.hash(word).iter().any(|hash| rows.with_value(hash).next().is_some())
-        };
-
-        // `name_match` reads the columns of a list without hashes.
-        let texts = patch.add.iter_mut().flat_map(|entry| {
-            let count =
-                if self.is_hashed { usize::MAX } else { usize::from(entry.comment.is_some()) };
-            remarks::of(entry).take(count)
-        });
-
-        // A hash for each word is expensive, and the entries of a long patch share their comment.
-        let mut cleaned: HashMap<String, String> = HashMap::new();
-        for text in std::iter::once(why).chain(texts) {
-            if let Some(known) = cleaned.get(text) {
-                text.clone_from(known);
-            } else if cleaned.len() < COMPARED_TEXTS_MAX {
-                let written = text.clone();
-                remarks::hide_words(text, is_listed);
-                cleaned.insert(written, text.clone());
+    /// Hides in the texts of a patch the values that the list has. The removal of a row names no value.
+    fn hide_listed_words(
+        &self,
+        patch: &mut ListPatch,
+        list: &ListDefinition,
+        rows: &ListRows,
+        why: &mut String,
+    ) {
+        let mut texts = vec![why];
+        for entry in &mut patch.add {
+            // `name_match` reads the columns of a list without hashes.
+            if self.is_hashed {
+                texts.extend(remarks::of(entry));
             } else {
-                remarks::hide_words(text, |_| false);
+                texts.extend(&mut entry.comment);
             }
         }
+
+        let words = texts.iter().flat_map(|text| remarks::words(text)).filter(|_| self.is_hashed);
+        let listed = self.find_listed(words.collect(), list, rows);
+        for text in texts {
+            remarks::hide_words(text, |word| listed.contains(word));
+        }
+    }
+
+    /// Returns the words whose hashes are in the list.
+    fn find_listed(
+        &self,
+        words: BTreeSet<&str>,
+        list: &ListDefinition,
+        rows: &ListRows,
+    ) -> HashSet<String> {
+        let mut hashed = HashMap::new();
+        for word in words.into_iter().take(COMPARED_WORDS_MAX) {
+            hashed.extend(self.hash(word).into_iter().map(|hash| (hash, word)));
+        }
+
+        // The search of the own entries reads them all, so plain words do not start it.
+        let tokens = hashed.iter().filter(|(_, word)| remarks::may_be_token(word));
+        let tokens: BTreeSet<&str> = tokens.map(|(hash, _)| hash.as_str()).collect();
+        let own = if tokens.is_empty() { Vec::new() } else { list.entries.with_values(&tokens) };
+
+        let is_listed = |hash: &str| {
+            rows.with_value(hash).next().is_some()
+                || own.iter().any(|(_, entry)| entry.value == hash)
+        };
+        hashed
+            .into_iter()
+            .filter(|(hash, _)| is_listed(hash))
+            .map(|(_, word)| word.to_owned())
+            .collect()
     }
 
     /// Replaces the values of a patch by those that the list has or gets.
@@ -229,7 +253,7 @@ impl<'a> ListSecrets<'a> {
             patch.add = added;
         }
         if !list.is_published() {
-            self.hide_listed_words(patch, rows, why);
+            self.hide_listed_words(patch, list, rows, why);
         }
         if patch.remove.is_empty() {
             return Ok(());

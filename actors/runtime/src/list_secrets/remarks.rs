@@ -7,6 +7,8 @@ use verdict_config::personal;
 const PUNCTUATION: [char; 10] = ['.', ',', ':', ';', '!', '?', '(', ')', '"', '\''];
 /// The most words of a text that are compared.
 const WORDS_MAX: usize = 256;
+/// A shorter word is a count or the number of a case.
+const TOKEN_BYTES_MIN: usize = 6;
 
 /// Returns the free texts of an entry. The columns that the cluster writes are no such texts.
 pub(super) fn of(entry: &mut ListEntry) -> impl Iterator<Item = &mut String> {
@@ -22,12 +24,21 @@ pub(super) fn hide_value(text: &mut String, value: &str) {
     hide_personal_values(text);
 }
 
+/// Returns the words of a text, without the signs around them.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    let parts = text.split([' ', ',', ';', '\t', '\n']).take(WORDS_MAX);
+    parts.map(|word| word.trim_matches(PUNCTUATION))
+}
+
+/// Returns whether a word looks like a card's token, and not like language or a small number.
+pub(super) fn may_be_token(word: &str) -> bool {
+    word.len() >= TOKEN_BYTES_MIN && !word.chars().all(char::is_alphabetic)
+}
+
 /// Hides the secret words, and all card numbers and e-mail addresses.
 pub(super) fn hide_words(text: &mut String, is_secret: impl Fn(&str) -> bool) {
-    let words = text.split([' ', ',', ';', '\t', '\n']).map(|word| word.trim_matches(PUNCTUATION));
     let secrets: Vec<String> =
-        words.take(WORDS_MAX).filter(|word| is_secret(word)).map(str::to_owned).collect();
-
+        words(text).filter(|word| is_secret(word)).map(str::to_owned).collect();
     for secret in &secrets {
         ListEntry::hide_value(text, secret);
     }

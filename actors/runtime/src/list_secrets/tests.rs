@@ -107,6 +107,13 @@ fn comments_and_columns_lose_the_other_values_of_a_change() {
 }
 
 #[test]
+fn a_comment_loses_a_value_of_the_lists_file() {
+    let catalogue = shop("listed('blocked', email)", &[&hash("tok_4711")]);
+    let added = patch(&json!({ "add": [{ "value": "tok_0815", "comment": "like tok_4711" }] }));
+    assert_eq!(store(&catalogue, "w", added).unwrap().1["add"][0]["comment"], "like ***");
+}
+
+#[test]
 fn a_put_keeps_domains_samples_and_names_readable() {
     let values = [" Anna@Example.com", "example.org", "sample@example.com"];
     let stored_values = |when| {
